@@ -266,6 +266,14 @@ test.each<[TotalRule, string | null]>([
   },
 );
 
+test('TOT-1: absent fields do not hide the warning about an unreadable amount', async () => {
+  tables.set(S, 1, aTotal('t', { by: ['region', 'plan', 'team'], sum: ['fare'] }));
+  await rig.append(S, anEvent('e1', 1, { value: '{"fare":"12,50"}' }));
+  await rig.announce(S);
+  await rest(worker);
+  expect((await list('t')).warning).toMatch(/"fare" is not a number.*has the field "region"/);
+});
+
 describe('"documents": false', () => {
   const turnOff = (revision: number) =>
     tables.put(S, { table: 'events', revision, indexed: [], totals: [PER_CUSTOMER], documents: false });

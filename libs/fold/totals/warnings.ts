@@ -35,9 +35,11 @@ export function findWarnings(total: Total, documents: readonly MergedDocument[],
   const absent = sum.count > 0n && (isAll || documents.length > 1) ? absentMembers(total, sum, values) : [];
   for (const member of absent) sum.missing?.delete(member);
   const doubts = [
+    // These come first, so that optional fields cannot crowd them out.
+    ...messagesOf(figureWarnings(total, { ...sum, missing: null })),
     ...absent.map((member) => `no event of these groups has the field ${named(member)}: ${RESPELL}`),
     ...messagesOf(tieWarnings(documents.flatMap(({ tiedFields = [] }) => tiedFields))),
-    ...messagesOf(figureWarnings(total, sum)),
+    ...messagesOf(figureWarnings(total, { ...sum, unreadable: null })),
     ...(documents.some(({ id }) => isTooLong(id)) ? [shortenedText(total)] : []),
     ...values.map(equalNumbersIn).flatMap(([pair], at) => (pair ? [equalNumbersText(total.by[at]!.name, pair)] : [])),
   ];

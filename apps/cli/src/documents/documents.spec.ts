@@ -68,6 +68,15 @@ describe('documents', () => {
     expect(stderr).toBe('warning: no "custmer"\n');
   });
 
+  test('does not pass the count of one page off as that of the whole total', async () => {
+    const group = (id: string) => document(id, '{"count":1,"sum":{"fare":null},"unreadable":{"fare":1}}');
+    const pages = [page([group('Al')], 'Al'), page([group('Bo')])];
+    const warned = pages.map((one) => warning(one, 'in 1 event "fare" is not a number'));
+    const line = 'documents 0.rides per --json';
+    expect((await tidemark(line, { '/per': warned })).stderr).toContain('may count only one of the 2 pages');
+    expect((await tidemark(line, { '/per': pages })).stderr).toBe('');
+  });
+
   test('says why a filter found nothing, unless a later page found something', async () => {
     const line = 'documents 0.rides --where {"a":1} --json';
     const empty = warning(page([], 'x'), 'no document has "a"');

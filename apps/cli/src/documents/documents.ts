@@ -211,6 +211,7 @@ class Listing {
     const isEmpty = this.count === 0;
     const ofKind = isEmpty && args.length === 2 ? ` of the kind ${this.#source.kind}` : '';
     const rest = this.#after === null ? '' : `; continue with ${shellOption('after', this.#after)}`;
+    this.#doubts.sayCountsArePerPage(this.#pageCount);
     if (!json) complain(`${counted(this.count, 'document')}${ofKind}${rest}`);
     if (isExport(this.#call)) this.#doubts.sayWatermark(this.#foldedThrough ?? 0n, this.#isSplit);
     if (!this.#isSplit && (isExport(this.#call) || this.#pageCount > 1))

@@ -81,6 +81,12 @@ export class DocumentWarnings {
     }
   }
 
+  /** The fold-worker counts the flawed events of each page, and `warn` prints equal warnings only once. */
+  sayCountsArePerPage(pageCount: number): void {
+    if (pageCount < 2 || !this.#hasTotals || this.#warnings.size === 0) return;
+    complain(`note: a warning may count only one of the ${pageCount} pages: tidemark query counts the whole total`);
+  }
+
   sayWatermark(foldedThrough: bigint, isSplit: boolean): void {
     const queued = this.#hasWaited ? '' : '; events that are still queued are only included with --wait';
     complain(
