@@ -37,7 +37,7 @@ export const ingest: Command = {
   notes: [
     'The file - is standard input. gzip is decompressed. Bad records are reported by line and skipped.',
     'Reusing an id for different content is an error. Exact repeats are deduplicated, so after any failure you can',
-    'run the command again.',
+    'run the command again, unless it needs --allow-missing-ids.',
     '',
     'Examples:',
     '  tidemark ingest rides.csv --table rides --dry-run',
