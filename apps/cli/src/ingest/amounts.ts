@@ -86,7 +86,7 @@ export class Amounts {
 
   #parse(amount: AmountField, value: string): Parsed {
     if (this.#decimal === 'comma' && hasMixedMarks(amount, value)) {
-      const what = `leaves the decimal mark unclear, since the file has both ${amount.withPoint} and ${amount.ambiguous}`;
+      const what = `leaves the decimal mark unclear, with both ${amount.withPoint} and ${amount.ambiguous}`;
       return { error: `${what}: give --decimal point, or correct the file`, concernsFile: true };
     }
     if (this.#isReadable(amount, value)) return { plain: value };

@@ -103,5 +103,5 @@ const differentLines = (count: number, stream: string): string[] => [
   `${count === 1 ? '1 record has the id of a different one' : `${count} records have the ids of different ones`}, and the first with an id stays:`,
   '  if only several columns make a record unique, name them all in --id A,B or in the id_field of the table',
   '  if these are records of another kind, give them their own table: tidemark table add NAME --from FILE',
-  `  to replace an earlier import, give all its files with --replace, or empty the table first: tidemark erase ${stream}`,
+  `  to replace an earlier import, give all its files with --replace, or first run: tidemark erase ${stream}`,
 ];
