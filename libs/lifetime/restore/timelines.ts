@@ -1,6 +1,6 @@
 /**
  * A timeline is the life of a log between two restores. Its ops have seqs above its base, the microsecond in which it
- * began (LIF-11).
+ * began (LIF-11). Such seqs stay below 2^53 until the year 2255.
  */
 import { asFault, Fault, highest, TIMELINE_BLOCKED } from '@tidemark/kernel';
 import { type Gap, headsOf, type LifetimeStore, type OpStore, type StreamLifetime } from '@tidemark/op-store';

@@ -255,6 +255,7 @@ class Verification {
     const options = { ...this.#parts, opStore, timelines, views, reducers, folded };
     const differences = await inScratchViews((scratch) => wrongDocuments({ ...options, scratch }, stream));
     const provedThrough = this.#proved.get(stream) ?? 0n;
+    // The view is clearly at fault if it only lacks fields, or if an archive segment proves the ops unchanged.
     const isViewToBlame = differences.every(
       ({ kind, seqs }) => kind === 'lost' || (kind === 'altered' && seqs.every((seq) => seq <= provedThrough)),
     );
