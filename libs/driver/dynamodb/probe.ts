@@ -106,7 +106,7 @@ export const PROBE_ATTEMPTS_MAX = 8;
 const BACKOFF = { baseMs: 100, ceilingMs: 5000 };
 /**
  * While many containers start, the agent that gives them credentials may take about a minute. The SDK itself waits some
- * seconds each time.
+ * seconds each time, so the attempts take about three minutes if the agent hangs.
  */
 const CREDENTIALS_ATTEMPTS_MAX = 12;
 

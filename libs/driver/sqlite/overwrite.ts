@@ -4,6 +4,7 @@ import { mapError } from './errors.ts';
 /**
  * From now on this connection writes zeros over the rows and pages that it frees (ERA-4). Every connection that writes
  * needs it all the time, not only for an erasure: updates and splits of pages free copies of rows too.
+ * That is almost free for small events, but halves the queue's rate for events of 8 KB.
  */
 export function overwriteFreedSpace(handle: Database.Database): void {
   handle.pragma('secure_delete = ON');

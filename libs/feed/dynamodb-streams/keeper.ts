@@ -44,7 +44,10 @@ export interface KeeperParts extends ShareParts {
 
 const RETRY = { baseMs: 200, ceilingMs: 5000 };
 
-/** A worker that has not read for this many lease times counts as stuck, and gives its leases to others. */
+/**
+ * A worker that has not read for this many lease times counts as stuck, and gives its leases to others. So very short
+ * leases are only for tests.
+ */
 const IDLE_LEASES = 4;
 
 const CHECK_MS = 500;

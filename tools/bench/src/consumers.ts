@@ -1,6 +1,8 @@
 // What consumers, webhooks and conditional pushes cost, each beside its yardstick, in turns. Every run checks what
 // arrived.
 //   node tools/bench/src/consumers.ts [read] [webhook] [single] [filter] [push] [idle] [hang] [--quick]
+//
+// A webhook is slower than a loop that only posts: it syncs each batch's bounds first, so that a retry is identical.
 import { filteredEvents, singleEvents } from './consumers/events.ts';
 import { hangingReceivers } from './consumers/hanging.ts';
 import { idleConsumers } from './consumers/idle.ts';

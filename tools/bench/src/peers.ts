@@ -19,6 +19,9 @@
 // - emmett: a library in the client, on Postgres with `synchronous_commit=on`. A retry is recognised by: expected
 //   version.
 // - bare INSERT: one prepared statement and one index, on such a Postgres. A retry is recognised by: unique key.
+//
+// After the rates, every tenth of 64 writers loses five responses and retries, every server gets `kill -9` under load,
+// and the data is compared with what was acknowledged. This does not test a power cut.
 import { publish, PUBLISH_HELP, readPublishMode } from './measure/publish.ts';
 import {
   compare,

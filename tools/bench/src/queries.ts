@@ -4,6 +4,8 @@
 //   node tools/bench/src/queries.ts --publish
 //
 // The first query after a start takes longer, until its code is compiled.
+//
+// The chart is compared with an index on the day, and the other rows with one on the customer.
 import { strict as assert } from 'node:assert';
 import { parseArgs } from 'node:util';
 import type { Server } from '@tidemark/tools-services';

@@ -4,6 +4,8 @@
 //
 // With many tenants, costs are medians of three turns of ten seconds, which differ from them by up to about a tenth.
 // Times are medians too.
+//
+// The largest share of Tidemark's CPU goes to accepting the event, with one request and one synced transaction.
 import { strict as assert } from 'node:assert';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connectMeter, type MeterError } from '@tidemark/libs-client/plain';
