@@ -255,9 +255,8 @@ export type Registration =
 export const PREFIX_CANDIDATES_MAX = 100_000;
 
 /**
- * Assigns replica prefixes per stream. The rules are in docs/protocol/relay.md, "Prefixes" (RLY-15). In short: a
- * replica that owns a prefix gets that one; otherwise the one it asks for, if free; otherwise its first free
- * `prefixCandidates`. Claims are never released.
+ * Assigns replica prefixes per stream (RLY-15). A replica that owns a prefix gets that one; otherwise the one it asks
+ * for, if free; otherwise its first free `prefixCandidates`. Claims are never released.
  */
 export interface PrefixRegistry {
   /**

@@ -116,7 +116,7 @@ export class Writer {
    * it is. The op is kept in the state until it is pushed. A value nested deeper than 512 comes back as its JSON text.
    *
    * Throws a TypeError for NaN, an infinity, a Map, a Set, a lone surrogate, an empty kind or id, and a name above
-   * 1,024 bytes.
+   * 1,024 bytes. It applies `JSON.stringify`, so a `Date` comes back as a string.
    */
   set(kind: string, id: string, field: string, value: unknown): Op {
     const refuse = (what: string) => {
