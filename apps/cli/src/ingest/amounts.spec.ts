@@ -7,7 +7,8 @@ const like = expect.stringMatching;
 
 /** Returns each amount as it is posted. An error begins with what it refuses. */
 function read(values: string[], decimal?: Decimal, { where = '{}', id = 'id' } = {}): string[] {
-  const amounts = new Amounts([new Total(aTotal('usage', { sum: ['/a/cost'], where }))], [field(id)], decimal);
+  const total = new Total(aTotal('usage', { sum: ['/a/cost'], where }));
+  const amounts = new Amounts([total], [field(id)], new Map(), decimal);
   return values.map((cost) => {
     const entry = amounts.rewrite({ line: 1, text: JSON.stringify({ kind: 'call', a: { cost } }) });
     return 'text' in entry ? JSON.parse(entry.text).a.cost : `${entry.concernsFile ? 'file' : 'row'}: ${entry.error}`;

@@ -31,9 +31,16 @@ type Parsed = { readonly plain: string } | { readonly error: string; readonly co
  */
 export class Amounts {
   readonly #fields: readonly AmountField[];
+  readonly #currencies: Map<string, string>;
   #decimal: Decimal;
 
-  constructor(totals: readonly Total[], ids: readonly Field[], decimal: Decimal = 'plain') {
+  /** `currencies` records the first currency of each field. All files of an import share it. */
+  constructor(
+    totals: readonly Total[],
+    ids: readonly Field[],
+    currencies: Map<string, string>,
+    decimal: Decimal = 'plain',
+  ) {
     const uses = totals.flatMap((total) => total.measures.map(({ field }) => ({ total, field })));
     const usesByField = Map.groupBy(uses, ({ field }) => JSON.stringify(field.path));
     this.#fields = Array.from(usesByField.values(), (group) => {
@@ -41,6 +48,7 @@ export class Amounts {
       const isId = ids.some(({ path }) => isDeepStrictEqual(path, field.path));
       return { field, totals: group.map(({ total }) => total), isId, isNumeric: false, currency: null };
     });
+    this.#currencies = currencies;
     this.#decimal = decimal;
   }
 
@@ -97,14 +105,16 @@ export class Amounts {
       const concernsFile = findDecimalMarks(number).length > 0;
       return { error: concernsFile ? parsed.error : `${parsed.error}: correct it`, concernsFile };
     }
-    amount.currency ??= currency;
-    if (currency !== null && currency !== amount.currency) {
-      const what = `is in ${currency}, while earlier amounts are in ${amount.currency}`;
+    const earlier = this.#currencies.get(amount.field.text) ?? currency;
+    if (currency !== null && currency !== earlier) {
+      const what = `is in ${currency}, while earlier amounts are in ${earlier}`;
       return {
         error: `${what}: remove the signs, and let the total group by a field with the currency`,
         concernsFile: true,
       };
     }
+    if (currency !== null) this.#currencies.set(amount.field.text, currency);
+    amount.currency ??= currency;
     const decimal = amountOf(new JsonNumber(parsed.json));
     return decimal
       ? { plain: decimalText(decimal) }

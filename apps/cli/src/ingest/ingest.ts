@@ -64,7 +64,7 @@ async function addToTable(job: Job): Promise<number> {
   let posted = 0;
   async function work(upload: Upload, progress: Progress, stop: AbortSignal): Promise<void> {
     if (call.values.id === WHOLE_ROW || (inputs.length > 1 && upload.isWholeRow)) complain(`note: ${JOIN_PARTS}`);
-    if (job.dates !== undefined || job.hasAmounts)
+    if (job.dates !== undefined || job.hasAmounts || job.filters.length > 0)
       for (const input of inputs) if (input.isFile) await upload.checkNotation(input, reading, progress);
     for (const input of inputs) {
       await postFile({ ...job, fromLine: posted === 0 ? fromLine : 1 }, upload, input, progress);

@@ -1,7 +1,7 @@
 // From the options of `tidemark ingest` to an upload. All that concerns totals is loaded lazily, because it needs zod.
 import type { Total } from '@tidemark/fold/total';
 import { tablesFolderOf } from '@tidemark/service-kit/store-defaults';
-import { streamName } from '@tidemark/wire';
+import { parseField, streamName } from '@tidemark/wire';
 import { type Target, targetOf } from '../context/contexts.ts';
 import { DATE_ORDERS, type DateOrder } from '../input/dates.ts';
 import { type Input, openInput } from '../input/input.ts';
@@ -19,6 +19,8 @@ export interface Job {
   readonly table: Table;
   readonly totals: readonly Total[];
   readonly hasAmounts: boolean;
+  /** The columns by which the `where` of a total selects records. */
+  readonly filters: readonly string[];
   readonly inputs: readonly Input[];
   readonly reading: Reading;
   readonly dates: DateOrder | undefined;
@@ -45,7 +47,8 @@ export async function prepareJob(call: Call): Promise<Job> {
       '--decimal: is for CSV and the amounts of totals, but this table has none; leave it out, or define one',
     );
   const stream = streamName(target.tenant, table.name);
-  return { call, target, stream, table, totals, hasAmounts, inputs, reading, dates, fromLine, isDryRun };
+  const filters = totals.flatMap(({ where }) => where.map(({ field }) => parseField(field)?.path[0] ?? field));
+  return { call, target, stream, table, totals, hasAmounts, filters, inputs, reading, dates, fromLine, isDryRun };
 }
 
 export async function createUpload(job: Job, report: Report, overrides: Partial<UploadOptions>): Promise<Upload> {
@@ -57,7 +60,7 @@ export async function createUpload(job: Job, report: Report, overrides: Partial<
     id: call.values.id,
     allowMissingIds: call.flags.has('allow-missing-ids'),
     isDryRun: job.isDryRun,
-    filters: totals.flatMap(({ where }) => where.map(({ field }) => field)),
+    filters: job.filters,
     refused: (failure) => report.refused(failure),
     valid: (place, record) => report.valid(place, record),
     note: (file, text) => report.note(file, text),
@@ -75,7 +78,8 @@ export async function createUpload(job: Job, report: Report, overrides: Partial<
   const { Gaps } = await import('./gaps.ts');
   const { Times } = await import('./times.ts');
   upload.times = new Times(totals, upload.idFields, { dates, allowUndated: call.flags.has('allow-undated') });
-  if (job.hasAmounts) upload.createAmounts = () => new Amounts(totals, upload.idFields, decimal);
+  const currencies = new Map<string, string>();
+  if (job.hasAmounts) upload.createAmounts = () => new Amounts(totals, upload.idFields, currencies, decimal);
   if (options.isDryRun) report.gaps = new Gaps(totals);
   return upload;
 }

@@ -1,15 +1,14 @@
-import { countOf } from '@tidemark/billing';
+import { countOf, type RelayReader } from '@tidemark/billing';
 import { keyOf } from '@tidemark/fold/group-id';
 import type { Periods } from '@tidemark/fold/periods';
 import type { Total } from '@tidemark/fold/total';
 import { type Field, type QueryParameters, streamName } from '@tidemark/wire';
-import type { StreamEnds } from '@tidemark/wire/responses';
 import type { Target } from '../context/contexts.ts';
-import { type Api, streamRoute } from '../kit/api.ts';
-import { waitForQueue } from '../kit/queue.ts';
+import type { Api } from '../kit/api.ts';
 import { retrying } from '../kit/retrying-api.ts';
-import { Problem, type Progress, usage } from '../kit/terminal.ts';
+import { type Progress, usage } from '../kit/terminal.ts';
 import { requestTotal } from '../query/request.ts';
+import { relayReader } from '../reading/services.ts';
 import { waitForFold } from '../reading/wait.ts';
 import type { Table } from './table.ts';
 import { waitForTotals } from './wait.ts';
@@ -43,7 +42,7 @@ export class StoredCounts {
   readonly stream: string;
   readonly #tenant: string;
   readonly #table: Table;
-  readonly #relay: Api;
+  readonly #relay: RelayReader;
   readonly #fold: Api;
   #isUnused = false;
 
@@ -54,16 +53,15 @@ export class StoredCounts {
     this.stream = streamName(tenant, table.name);
     this.#tenant = tenant;
     this.#table = table;
-    this.#relay = retrying(api('relay'));
+    this.#relay = relayReader(retrying(api('relay')));
     this.#fold = retrying(api('fold'));
   }
 
   /** Waits until the totals have every event that was acknowledged before the call. */
   async catchUp(progress: Progress): Promise<void> {
     const { stream } = this;
-    if (!(await waitForQueue(this.#relay, this.#tenant, progress)))
-      throw new Problem(`${this.#relay.url} does not show its queue: give a relay with RELAY_INTAKE=on as --relay`);
-    const { head, partitions } = await this.#relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+    await this.#relay.waitForQueue(this.#tenant, progress);
+    const { head, partitions } = await this.#relay.fetchEnds(stream);
     const seq = await waitForFold(this.#fold, stream, partitions ? 'head' : BigInt(head), progress);
     await waitForTotals(this.#fold, stream, seq, this.#table, progress);
     this.#isUnused = seq === 0n;

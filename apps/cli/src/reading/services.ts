@@ -45,7 +45,7 @@ export async function fetchRelayTime(relay: Api, tenant: string): Promise<number
   return ms;
 }
 
-function relayReader(relay: Api): RelayReader {
+export function relayReader(relay: Api): RelayReader {
   const fetchEnds: RelayReader['fetchEnds'] = (stream) =>
     relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
   const lettersRoute = (tenant: string): string => `/v1/dead-letters/${segment(tenant)}`;

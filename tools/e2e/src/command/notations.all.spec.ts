@@ -40,6 +40,11 @@ const CASES = [
   },
 ].map((one) => ({ ...one, table: one.name.split('.')[0]! }));
 
+const FILTERED = [
+  { table: 'by_name', field: 'cost' },
+  { table: 'by_pointer', field: '/cost' },
+];
+
 let site: VendorSite;
 beforeAll(async () => {
   await buildServices();
@@ -51,7 +56,12 @@ beforeAll(async () => {
     await site.succeed(`table total ${table} usage --by customer --every day --time date --sum cost`);
     site.write(name, content);
   }
-  site.saveTable('strict', { ...COSTS, schema: { type: 'object', properties: { cost: { type: 'number' } } } });
+  const schema = { type: 'object', properties: { cost: { type: 'number' } } };
+  site.saveTable('strict', { ...COSTS, schema });
+  for (const { table, field } of FILTERED) {
+    const usage = { by: COSTS.totals.usage.by, where: { [field]: { gt: 1000 } } };
+    site.saveTable(table, { ...COSTS, schema, totals: { usage } });
+  }
   await site.start();
 });
 afterAll(() => site.remove());
@@ -82,6 +92,20 @@ test('a schema that demands numbers gets them from amounts with a currency, and 
   const stderr = like(/:3: .*"Included".*\n.*the currency € is dropped/);
   expect(await site.command('ingest strict.csv --table strict')).toMatchObject({ code: 1, stderr });
   expect(await site.sum('strict')).toBe('1,1.50');
+});
+
+test.each(FILTERED)('a count that filters by $field gets no row of a file with a wrong mark', async ({ table }) => {
+  site.write('filtered.csv', costs('1.250', '"2,50"'));
+  const line = `ingest filtered.csv --table ${table}`;
+  expect(await site.command(line)).toMatchObject({ code: 1, stderr: like(/--decimal comma\nnothing was stored/) });
+  await site.succeed(`${line} --decimal comma`);
+  expect(await site.bill(table)).toEqual(['2026-04-01/2026-05-01,false,7,1']);
+});
+
+test.each(['', ' --replace --yes'])('ingest%s refuses files in different currencies', async (options) => {
+  site.write('yen.csv', csvOf('2026-05-01,7,¥500'));
+  const stderr = like(/yen.csv:2: .*is in ¥, while earlier amounts are in \$.*\nnothing was stored/);
+  expect(await site.command(`ingest dollars.csv yen.csv --table costs${options}`)).toMatchObject({ code: 1, stderr });
 });
 
 test('the statement in the refusal of a Parquet file converts it without losing a digit', async () => {
