@@ -3,6 +3,7 @@ import { targetOptions, TENANT_OPTION } from '../context/contexts.ts';
 import type { Input } from '../input/input.ts';
 import type { Api } from '../kit/api.ts';
 import type { Call, Command } from '../kit/command.ts';
+import { retrying } from '../kit/retrying-api.ts';
 import { shellCommand } from '../kit/shell.ts';
 import { adding, complain, EXIT, Problem, type Progress, usage, withProgress } from '../kit/terminal.ts';
 import { endBy, howToGoOn, untilInterrupted } from './interruption.ts';
@@ -60,7 +61,9 @@ async function run(call: Call): Promise<number> {
 
 async function addToTable(job: Job): Promise<number> {
   const { call, target, inputs, reading, fromLine } = job;
-  const readers = call.flags.has('wait') ? ([target.api('relay'), target.api('fold')] as const) : null;
+  const readers = call.flags.has('wait')
+    ? ([retrying(target.api('relay')), retrying(target.api('fold'))] as const)
+    : null;
   let posted = 0;
   async function work(upload: Upload, progress: Progress, stop: AbortSignal): Promise<void> {
     if (call.values.id === WHOLE_ROW || (inputs.length > 1 && upload.isWholeRow)) complain(`note: ${JOIN_PARTS}`);
@@ -103,7 +106,7 @@ async function replaceTable(job: Job): Promise<number> {
     await erase(progress);
     for (const input of inputs) await upload.post(input, reading, progress);
     await replacement.verify(upload, progress);
-    await warnAboutTotals(holders.fold, stream, upload);
+    await warnAboutTotals(retrying(holders.fold), stream, upload);
   }
   const rerun = `the table may be incomplete, so bill nothing until this has succeeded: ${commandOf(call)}`;
   return runUpload(job, work, () => ['interrupted', rerun]).catch(adding(rerun));

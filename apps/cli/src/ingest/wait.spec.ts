@@ -2,6 +2,7 @@ import { listenPlainly } from '@tidemark/service-kit/plain';
 import type { Table } from './table.ts';
 import { waitForTotals, waitUntilFolded, warningsAbout } from './wait.ts';
 import { Api } from '../kit/api.ts';
+import { retrying } from '../kit/retrying-api.ts';
 import { EXIT } from '../kit/terminal.ts';
 
 let close = async () => {};
@@ -69,12 +70,17 @@ test('--wait retries each of its requests after a 503', async () => {
     ['/parked', 200, { parked: [], next: null }],
     ['/documents/usage', 200, { documents: [] }],
   ];
-  const { relay, fold } = await serve(...steps.flatMap((step): Step[] => [[step[0], 503, { error: 'busy' }], step]));
+  const apis = await serve(...steps.flatMap((step): Step[] => [[step[0], 503, { error: 'busy' }], step]));
+  const [relay, fold] = [retrying(apis.relay), retrying(apis.fold)];
 
   expect(await waitUntilFolded(relay, fold, '0.calls', () => {}, { stored: 'last', duplicate: null })).toBe(9n);
   await waitForTotals(fold, '0.calls', 9n, table, () => {});
   expect(await warningsAbout(fold, '0.calls', table, true)).toEqual([]);
   expect(stderr.mock.calls.map(([line]) => line)).toEqual(steps.map(() => expect.stringMatching(/retrying.*busy/)));
+});
+
+test.each([0, 1, 2, 3])('without retries, as in the demo, a 503 after %i requests ends the wait', async (count) => {
+  await expect(waitAt(...UNTIL_HEAD.slice(0, count), ['/', 503, { error: 'stopping' }])).rejects.toThrow('stopping');
 });
 
 describe('with 40 seconds between the responses of the fold-worker', () => {

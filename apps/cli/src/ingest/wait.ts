@@ -1,3 +1,4 @@
+// The caller decides whether these requests are retried. The demo's are not, because its services never restart.
 import { setTimeout } from 'node:timers/promises';
 import { withoutRollups } from '@tidemark/tables/rollups';
 import type { FoldedThrough, Intake, ParkedOps, StreamEnds, Watermark } from '@tidemark/wire/responses';
@@ -5,7 +6,6 @@ import { readWarningHeader } from '@tidemark/wire/warning-header';
 import { sum } from '../health/survey.ts';
 import { type Api, segment, streamRoute, type Read } from '../kit/api.ts';
 import { waitForQueue } from '../kit/queue.ts';
-import { retrying } from '../kit/retrying-api.ts';
 import { EXIT, Problem, type Progress } from '../kit/terminal.ts';
 import { topicOf } from '../reading/pages.ts';
 import { marksIn, waitForFold } from '../reading/wait.ts';
@@ -19,14 +19,12 @@ const WAIT_SECS = 2;
  * an event that became a dead letter never arrives. Resolves to the watermark, or to their sum if there are partitions.
  */
 export async function waitUntilFolded(
-  relayApi: Api,
-  foldApi: Api,
+  relay: Api,
+  fold: Api,
   stream: string,
   report: Progress,
   last?: LastOps,
 ): Promise<bigint> {
-  const relay = retrying(relayApi);
-  const fold = retrying(foldApi);
   let opId = last?.stored ?? null;
   for (;;) {
     if (opId !== null) {
@@ -69,14 +67,13 @@ const BEGIN_MS_MAX = 10_000;
  * view.
  */
 export async function waitForTotals(
-  api: Api,
+  fold: Api,
   stream: string,
   seq: bigint,
   table: Table,
   report: Progress,
 ): Promise<void> {
   if (seq === 0n || Object.keys(table.totals ?? {}).length === 0) return;
-  const fold = retrying(api);
   for (let busyMs = performance.now(); ; await setTimeout(LOOK_EVERY_MS)) {
     const { revisions, build, ...marks } = await markOf(fold, stream);
     const hasTotals = (revisions['(totals)'] ?? -1) >= (table.revision ?? 0);
@@ -104,8 +101,7 @@ const PAGE = 500;
 /**
  * Returns warnings about what the stream's documents and totals lack. `hasNew` means that this run has stored events.
  */
-export async function warningsAbout(api: Api, stream: string, table: Table, hasNew: boolean): Promise<string[]> {
-  const fold = retrying(api);
+export async function warningsAbout(fold: Api, stream: string, table: Table, hasNew: boolean): Promise<string[]> {
   const { not_folded = {} } = await markOf(fold, stream);
   const notFolded = Object.entries(not_folded).map(
     ([domain, ops]) =>

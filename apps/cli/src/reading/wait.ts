@@ -4,7 +4,6 @@ import type { FoldedThrough, NotFolded, Watermark } from '@tidemark/wire/respons
 import { sum } from '../health/survey.ts';
 import { type Api, type Read, streamRoute } from '../kit/api.ts';
 import { Stall } from '../kit/queue.ts';
-import { retrying } from '../kit/retrying-api.ts';
 import { type Progress, withProgress } from '../kit/terminal.ts';
 
 const REBUILD_POLL_MS = 200;
@@ -25,8 +24,7 @@ export function waitForRebuild(fold: Api, stream: string, stall: Stall): Promise
 }
 
 /** Returns the sum of the watermarks. Under load the heads keep moving, so `head` means those at the first request. */
-export async function waitForFold(api: Api, stream: string, head: bigint | 'head', report: Progress): Promise<bigint> {
-  const fold = retrying(api);
+export async function waitForFold(fold: Api, stream: string, head: bigint | 'head', report: Progress): Promise<bigint> {
   const goal = head === 'head' ? 'its heads' : `seq ${head}`;
   const stall = new Stall(`the fold of ${stream} does not advance to ${goal}: see tidemark fold status`);
   let heads = head === 'head' ? undefined : [head];
