@@ -15,8 +15,10 @@ export const FOURTH_RELEASE = '90d8b1ae';
 export const FIFTH_RELEASE = 'd4874e7c';
 /** Version 0.5.0. It has no rollups or ids of whole rows, keeps rejects only for senders, and reports no restores. */
 export const SIXTH_RELEASE = 'e71836ff';
-/** Version 0.6.0: the only release that may run beside this build, and that a deployment may roll back to. */
-export const LAST_RELEASE = 'a2b392e1';
+/** Version 0.6.0. It has no summaries or `ingest --replace`, and its imports rewrite fewer amounts and dates. */
+export const SEVENTH_RELEASE = 'a2b392e1';
+/** Version 0.7.0: the only release that may run beside this build, and that a deployment may roll back to. */
+export const LAST_RELEASE = 'e9586abe';
 /** The commits whose data and clients this build must work with, oldest first. */
 export const RELEASES = [
   FIRST_RELEASE,
@@ -25,6 +27,7 @@ export const RELEASES = [
   FOURTH_RELEASE,
   FIFTH_RELEASE,
   SIXTH_RELEASE,
+  SEVENTH_RELEASE,
   LAST_RELEASE,
 ] as const;
 export type Release = (typeof RELEASES)[number];

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { LAST_RELEASE } from '@tidemark/tools-services';
+import { SEVENTH_RELEASE } from '@tidemark/tools-services';
 import { S3_BUCKET, S3_CREDENTIALS, s3Tests } from '@tidemark/tools-services/testing';
 import { findRejectsCommand } from '../testing/advice.ts';
 import { Deployment } from '../testing/deployment.ts';
@@ -47,9 +47,9 @@ s3Test(
 );
 
 s3Test(
-  "the suggested command knows the previous release's retries, and what its invoices in a bucket have accepted",
+  'the suggested command knows the retries of 0.6.0, and what its invoices in a bucket have accepted',
   async ({ endpoint }) => {
-    site.build = await buildRelease(LAST_RELEASE);
+    site.build = await buildRelease(SEVENTH_RELEASE);
     site.set({ TIDEMARK_DATA: site.path('data'), TIDEMARK_TABLES_DIR: site.path('tables') });
     const usage = { by: [{ field: 'time', every: 'month' }], sum: ['n'] };
     site.saveTable('calls', { id_field: 'id', totals: { usage } });

@@ -10,6 +10,7 @@ import {
   FOURTH_RELEASE,
   LAST_RELEASE,
   SECOND_RELEASE,
+  SEVENTH_RELEASE,
   SIXTH_RELEASE,
   THIRD_RELEASE,
 } from '@tidemark/tools-services';
@@ -143,10 +144,11 @@ bothTest(
 );
 
 describe('relays', () => {
-  const builds = { current, last: '', sixth: '', fifth: '', fourth: '', third: '', second: '', first: '' };
+  const builds = { current, last: '', seventh: '', sixth: '', fifth: '', fourth: '', third: '', second: '', first: '' };
   beforeAll(async () => {
     await buildServices();
     [builds.last, builds.first] = [await buildRelease(LAST_RELEASE), await buildRelease(FIRST_RELEASE)];
+    builds.seventh = await buildRelease(SEVENTH_RELEASE);
     builds.sixth = await buildRelease(SIXTH_RELEASE);
     builds.fifth = await buildRelease(FIFTH_RELEASE);
     builds.fourth = await buildRelease(FOURTH_RELEASE);

@@ -14,7 +14,6 @@
 // most are billed at once, and the suggested counts must add up to at least the number of mishaps that cost usage.
 //
 // The sequences stay within the guarantees. Their sender stops only for a whole period of a folder without `--where`.
-// While the previous release runs, they have no mishap that causes a reject.
 import { strict as assert } from 'node:assert';
 import { until } from '@tidemark/kernel/testing';
 import type { Deployment } from '../testing/deployment.ts';
@@ -27,7 +26,6 @@ import { type Model, STORES } from './model.ts';
 
 const FILTERS: readonly Filter[] = [null, ['acme'], ['acme', 'globex'], ['globex', 'initech'], CUSTOMERS];
 
-const isUpgraded = (model: Model): boolean => model.isUpgraded;
 const hasRecords = ({ ledger }: Model): boolean => ledger.records.length > 0;
 const hasInvoice = ({ ledger }: Model): boolean => currentPeriod(ledger) > 0;
 const keptOf = ({ records }: Ledger): Usage[] => records.filter(({ fate }) => fate === 'kept');
@@ -50,7 +48,6 @@ function sendingFlawed(flaws: readonly Flaw[], weight: number): Action {
   return { weight, isConcurrent: true, run: (model, site, pick) => sendFlawed(model, site, pick, pick(flaws)) };
 }
 
-/** Rejects wait for the upgrade, because the previous release suggests a recovery that can bill them twice. */
 export const BILLING_ACTIONS: Readonly<Record<string, Action>> = {
   post: {
     weight: 2,
@@ -100,11 +97,11 @@ export const BILLING_ACTIONS: Readonly<Record<string, Action>> = {
       return invoice(model, site, pick);
     },
   },
-  'reuse an id': thenBilled({ ...sendingFlawed(['reused id'], 2), isPossible: isUpgraded }),
-  'post a refused record': thenBilled({ ...sendingFlawed(['amount as text'], 2), isPossible: isUpgraded }),
+  'reuse an id': thenBilled(sendingFlawed(['reused id'], 2)),
+  'post a refused record': thenBilled(sendingFlawed(['amount as text'], 2)),
   'omit the customer': thenBilled(sendingFlawed(['no customer'], 2)),
   'post a flawed record': thenBilled(sendingFlawed(['unreadable time', 'unset clock', 'no amount'], 3)),
-  'retry with a later time': { weight: 2, isConcurrent: true, isPossible: isUpgraded, run: retryLater },
+  'retry with a later time': { weight: 2, isConcurrent: true, run: retryLater },
   'stop the sender': { weight: 2, isPossible: canNoticeSilence, run: stopSender },
   'change the filter': {
     weight: 3,

@@ -107,8 +107,7 @@ export async function bill(model: Model, site: Deployment): Promise<boolean> {
     assert.ok(counted >= rules.countTroubles(ledger), `the failure hides some of these:\n${mishaps}\n${first.stderr}`);
 
     const command = findRejectsCommand(first.stderr);
-    // The advice of the previous release bills retries.
-    if (command !== null && model.isUpgraded && rules.currentPeriod(ledger) % 3 !== 1) {
+    if (command !== null && rules.currentPeriod(ledger) % 3 !== 1) {
       recovered = rules.findRecoverable(ledger);
       await recoverRejects(ledger, site, command);
       suggested = readSuggestion(await runInvoice(ledger, site, declared));

@@ -1,4 +1,11 @@
-import { FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, SIXTH_RELEASE, THIRD_RELEASE } from '@tidemark/tools-services';
+import {
+  FIFTH_RELEASE,
+  FOURTH_RELEASE,
+  LAST_RELEASE,
+  SEVENTH_RELEASE,
+  SIXTH_RELEASE,
+  THIRD_RELEASE,
+} from '@tidemark/tools-services';
 import { connect } from 'nats';
 import { untilPasses } from '../testing/deployment.ts';
 import { type Servers, startServers } from '../testing/servers.ts';
@@ -26,6 +33,7 @@ describe.each([
   [FOURTH_RELEASE, 'sqlite'],
   [FIFTH_RELEASE, 'sqlite'],
   [SIXTH_RELEASE, 'sqlite'],
+  [SEVENTH_RELEASE, 'sqlite'],
   [LAST_RELEASE, 'sqlite'],
   [LAST_RELEASE, 'postgres'],
   [LAST_RELEASE, 'dynamodb'],

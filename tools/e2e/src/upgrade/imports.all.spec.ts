@@ -1,8 +1,8 @@
 /**
- * An import must keep the ids and the records that the last release made of a file. With another id a row would count
+ * An import must keep the ids and the records that an earlier release made of a file. With another id a row would count
  * twice, and with another record it would fail.
  */
-import { LAST_RELEASE } from '@tidemark/tools-services';
+import { LAST_RELEASE, SEVENTH_RELEASE } from '@tidemark/tools-services';
 import { CallsSite } from '../partitions/job.ts';
 import { buildRelease, current } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
@@ -85,31 +85,41 @@ const IMPORTS = [
   .flatMap((usage) => ['id', 'whole-row'].map((id) => ({ ...usage, id })))
   .map((usage, index) => ({ ...usage, table: `costs${index}` }));
 
-let site: CallsSite;
-
 jest.setTimeout(300_000);
-beforeAll(async () => {
-  const [released] = await Promise.all([buildRelease(LAST_RELEASE), buildServices()]);
-  site = await CallsSite.on('sqlite', undefined, released);
-  for (const { file, lines, table, id, hasSchema } of IMPORTS) {
-    site.write(file, `${lines.join('\n')}\n`);
-    await site.tidemark('table', 'add', table, `--id=${id}`, ...(hasSchema ? [`--from=${file}`] : []));
-    await site.tidemark('table', 'total', table, 'usage', '--every=month', '--time=date', '--sum=cost');
-  }
-  await site.start();
-  for (const { file, table, options } of IMPORTS) await site.tidemark('ingest', file, `--table=${table}`, ...options);
-  await site.switchTo(current);
+
+describe.each([SEVENTH_RELEASE, LAST_RELEASE] as const)('release %s', (release) => {
+  let site: CallsSite;
+
+  beforeAll(async () => {
+    const [released] = await Promise.all([buildRelease(release), buildServices()]);
+    site = await CallsSite.on('sqlite', undefined, released);
+    for (const { file, lines, table, id, hasSchema } of IMPORTS) {
+      site.write(file, `${lines.join('\n')}\n`);
+      await site.tidemark('table', 'add', table, `--id=${id}`, ...(hasSchema ? [`--from=${file}`] : []));
+      await site.tidemark('table', 'total', table, 'usage', '--every=month', '--time=date', '--sum=cost');
+    }
+    await site.start();
+    for (const { file, table, options } of IMPORTS) await site.tidemark('ingest', file, `--table=${table}`, ...options);
+    await site.switchTo(current);
+  });
+  afterAll(() => site?.remove());
+
+  test.each(IMPORTS)(
+    'OPS-5: a file that it imported is all duplicates: $file, --id $id, schema: $hasSchema',
+    async ({ file, table, options, count, sum }) => {
+      const { code, stdout, stderr } = await site.run(
+        'ingest',
+        file,
+        `--table=${table}`,
+        ...options,
+        '--wait',
+        '--json',
+      );
+      expect({ code, stdout, stderr }).toEqual({ code: 0, stdout: expect.any(String), stderr: expect.any(String) });
+      expect(JSON.parse(stdout)).toEqual({ stream: `0.${table}`, accepted: 0, duplicates: count, failed: 0 });
+
+      const april = await fetch(`${site.urls.fold}/v1/streams/0.${table}/totals/usage?from=2026-04-01&to=2026-05-01`);
+      expect(await april.text()).toContain(`"count":${count},"sum":{"cost":${sum}}`);
+    },
+  );
 });
-afterAll(() => site?.remove());
-
-test.each(IMPORTS)(
-  'OPS-5: a file that the last release imported is all duplicates: $file, --id $id, schema: $hasSchema',
-  async ({ file, table, options, count, sum }) => {
-    const { code, stdout, stderr } = await site.run('ingest', file, `--table=${table}`, ...options, '--wait', '--json');
-    expect({ code, stdout, stderr }).toEqual({ code: 0, stdout: expect.any(String), stderr: expect.any(String) });
-    expect(JSON.parse(stdout)).toEqual({ stream: `0.${table}`, accepted: 0, duplicates: count, failed: 0 });
-
-    const april = await fetch(`${site.urls.fold}/v1/streams/0.${table}/totals/usage?from=2026-04-01&to=2026-05-01`);
-    expect(await april.text()).toContain(`"count":${count},"sum":{"cost":${sum}}`);
-  },
-);

@@ -8,6 +8,7 @@ import {
   FOURTH_RELEASE,
   LAST_RELEASE,
   SECOND_RELEASE,
+  SEVENTH_RELEASE,
   SIXTH_RELEASE,
   THIRD_RELEASE,
 } from '@tidemark/tools-services';
@@ -85,7 +86,7 @@ function withTotals(): NodeJS.ProcessEnv {
   return { TIDEMARK_TABLES_DIR };
 }
 
-test.each([THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE, LAST_RELEASE] as const)(
+test.each([THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE, SEVENTH_RELEASE, LAST_RELEASE] as const)(
   'TOT-4: the last release and this build both continue the totals that %s began',
   async (release) => {
     const env = withTotals();
