@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import path from 'node:path';
+import { connect as connectTls } from 'node:tls';
 import { TESTING, debianFile } from './debian.ts';
 import { OwnFolder } from './own-folder.ts';
 import { onPath, run } from './programs.ts';
@@ -22,7 +23,7 @@ export async function startNats(parent: string, env: NodeJS.ProcessEnv, added = 
       args: ['--config', config],
       stopSignal: 'SIGTERM',
       dropSignal: 'SIGKILL',
-      answers: () => greets(port),
+      answers: () => greets(port, added.includes('handshake_first: true')),
     };
   });
 }
@@ -68,8 +69,10 @@ async function isAtLeast(file: string, wanted: number): Promise<boolean> {
 }
 
 /** A server greets with a line `INFO {...}` before the client says anything. */
-export async function greets(port: number): Promise<void> {
-  const socket = connect(port, '127.0.0.1');
+export async function greets(port: number, isTlsFirst = false): Promise<void> {
+  const address = { host: '127.0.0.1', port };
+  // The certificate is a test's own, and nothing is sent.
+  const socket = isTlsFirst ? connectTls({ ...address, rejectUnauthorized: false }) : connect(address);
   try {
     const [greeting] = (await once(socket, 'data', { signal: AbortSignal.timeout(1000) })) as [Buffer];
     if (!/^INFO .*"jetstream":true/.test(greeting.toString())) throw new Error(`greeted with ${greeting.toString()}`);

@@ -10,6 +10,7 @@ export class TcpProxy {
   connections = 0;
   readonly #server: Server = createServer({ noDelay: true }, (client) => this.#accept(client));
   readonly #sockets = new Set<Socket>();
+  readonly #clients = new Set<Socket>();
   #target: URL;
   /** What has happened since the link was cut, in order. It is null while the link works. */
   #held: (() => void)[] | null = null;
@@ -29,6 +30,16 @@ export class TcpProxy {
     const url = new URL(this.#target);
     url.port = String((this.#server.address() as AddressInfo).port);
     return url.href;
+  }
+
+  /** How many of the accepted connections are still open. */
+  get openConnections(): number {
+    return this.#clients.size;
+  }
+
+  /** The send buffers of the open connections fill up, as with a dead host. New connections work. */
+  stopReading(): void {
+    for (const socket of this.#sockets) socket.pause();
   }
 
   /** Breaks the open connections. New ones reach this server. */
@@ -56,6 +67,8 @@ export class TcpProxy {
 
   #accept(client: Socket): void {
     this.connections++;
+    this.#clients.add(client);
+    client.on('close', () => this.#clients.delete(client));
     let upstream: Socket | undefined;
     this.#forward(client, () => upstream);
     this.#pass(() => {
