@@ -26,6 +26,7 @@ export const RELEASE_LIST = [
   'long/crash',
   'long/storage',
   'clusters',
+  'outage',
   'dynamodb-local',
   'installs',
   'compose/dynamodb',
@@ -39,7 +40,8 @@ export const RELEASE_LIST = [
 /** All other `*.release.spec.ts` belong to `variations`, so that none is forgotten. */
 const RELEASE_SPECS = {
   clusters: /cluster\.release/,
-  takeover: /\/e2e\/src\/takeover\/.*\.release\./,
+  takeover: /\/e2e\/src\/takeover\/takeover\.release\./,
+  outage: /\/e2e\/src\/takeover\/outage\.release\./,
   alerts: /\/e2e\/src\/monitoring\/.*\.release\./,
   installs: /\/e2e\/src\/packaging\/.*\.release\./,
   moto: /\/moto\.release\./,
@@ -90,6 +92,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   nats: { about: 'the services, with lost and older disks, on the oldest and the newest NATS', steps: natsSteps },
   clusters: specPart('three NATS servers that are killed in turn', RELEASE_SPECS.clusters),
   takeover: specPart('two replicas of each service, with every link to a store cut in turn', RELEASE_SPECS.takeover),
+  outage: specPart('each store is silently unreachable for 20 seconds, and then returns', RELEASE_SPECS.outage),
   moto: specPart('the whole product on a second DynamoDB, with the policies of docker/aws', RELEASE_SPECS.moto),
   alerts: specPart('every alert and its runbook on a live Prometheus', RELEASE_SPECS.alerts),
   'full-cpu': specPart("peaks that exceed ingest's CPU; needs an idle machine", RELEASE_SPECS.fullCpu),

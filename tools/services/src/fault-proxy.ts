@@ -3,6 +3,7 @@ import { Agent, type IncomingMessage, type ServerResponse, createServer, request
 import type { AddressInfo } from 'node:net';
 import { type Call, readCall } from './dynamodb-call.ts';
 import { accessDenied, deniedAction, rightFor } from './policies.ts';
+import { TcpProxy } from './tcp-proxy.ts';
 import { WriteUnits } from './write-units.ts';
 
 /** What a caller gets: an answer, or a connection that ends without one. */
@@ -45,6 +46,13 @@ export interface FaultProxy {
 const endpoints = new Set<string>();
 
 export const isFaultProxy = (endpoint: string): boolean => endpoints.has(endpoint);
+
+/** A link that programs may use in place of the fault proxy, since it leads to the same policies. */
+export async function linkTo({ endpoint }: FaultProxy): Promise<TcpProxy> {
+  const link = await TcpProxy.before(endpoint);
+  endpoints.add(link.url);
+  return link;
+}
 
 /**
  * Stands before the DynamoDB stand-in, on the loopback interface, and does what the stand-in never does: refuse,

@@ -1,5 +1,5 @@
 import { tmpdir } from 'node:os';
-import { type Match, NatsCluster, TcpProxy, callsOf, hold, startFaultProxy } from '@tidemark/tools-services';
+import { type Match, NatsCluster, TcpProxy, callsOf, hold, linkTo, startFaultProxy } from '@tidemark/tools-services';
 import { Deployment } from '../testing/deployment.ts';
 import { type Replica, SERVICES } from '../testing/fixture.ts';
 import type { ServiceName } from '../testing/launcher.ts';
@@ -26,6 +26,8 @@ export interface Link {
 /** A replica with its own links to the stores. */
 export interface LinkedReplica extends Replica {
   readonly links: Readonly<Record<StoreName, readonly Link[]>>;
+  /** The links at the level of TCP, where DynamoDB and its Streams share one. */
+  readonly proxies: Readonly<Record<'Postgres' | 'DynamoDB' | 'NATS', readonly TcpProxy[]>>;
 }
 
 /** One replica of each service. */
@@ -92,7 +94,9 @@ export class ReplicatedSite extends Deployment {
     const postgres = await this.#proxyEach(this.env.DATABASE_URL);
     const nats = await this.#proxyEach(this.env.NATS_URL);
     const dynamodb = await startFaultProxy(this.servers.emulator);
-    this.#proxies.push(dynamodb);
+    const dynamodbLink = await linkTo(dynamodb);
+    this.#proxies.push(dynamodbLink, dynamodb);
+    const proxies = { Postgres: postgres, NATS: nats, DynamoDB: [dynamodbLink] };
     const linkFor = (calls: Match): Link => {
       const { rule, release } = hold(calls);
       return { cut: () => dynamodb.add(rule), heal: release };
@@ -102,7 +106,7 @@ export class ReplicatedSite extends Deployment {
     const replica = await this.addReplica(name, {
       DATABASE_URL: postgres[0]?.url,
       NATS_URL: this.env.NATS_URL && nats.map(({ url }) => url).join(),
-      DYNAMODB_ENDPOINT: this.env.DYNAMODB_ENDPOINT && dynamodb.endpoint,
+      DYNAMODB_ENDPOINT: this.env.DYNAMODB_ENDPOINT && dynamodbLink.url,
     });
     for (const proxy of avoided) proxy.heal();
     const links = {
@@ -111,7 +115,7 @@ export class ReplicatedSite extends Deployment {
       DynamoDB: [linkFor((call) => !isForStreams(call))],
       'DynamoDB Streams': [linkFor(isForStreams)],
     };
-    return { ...replica, links };
+    return { ...replica, links, proxies };
   }
 
   async #proxyEach(urls: string | undefined): Promise<TcpProxy[]> {

@@ -71,13 +71,22 @@ export async function checkTakeover(stores: Stores, failure: Failure): Promise<v
   const hosts = site.hosts.slice(failure.killsHost ? 1 : 0);
   await Promise.all(hosts.flatMap((host) => Object.values(host).map(untilReady)));
   await passRound(traffic, site);
+  await stopAndVerify(traffic, site);
+}
+
+/** Stops the senders, waits for their last batches, and checks every event. */
+export async function stopAndVerify(traffic: Traffic, site: ReplicatedSite): Promise<void> {
   traffic.isSending = false;
   await untilDone(traffic.batches, site, performance.now());
   await traffic.verify().catch((error: Error) => failWithWarnings(error, site));
 }
 
 /** Waits until some new batches and all earlier ones have reached every stage, and returns them. */
-async function passRound({ batches }: Traffic, site: ReplicatedSite, sinceMs = performance.now()): Promise<Batch[]> {
+export async function passRound(
+  { batches }: Traffic,
+  site: ReplicatedSite,
+  sinceMs = performance.now(),
+): Promise<Batch[]> {
   const count = batches.length + ROUND_BATCHES;
   await until(() => batches.length >= count, 100);
   const due = [...batches];
