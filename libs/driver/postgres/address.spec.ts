@@ -146,7 +146,7 @@ describe('CA certificates of a file', () => {
       `${ANYWHERE}?sslnegotiation=direct&sslrootcert=${file('root.pem', certificates.root)}`,
     );
     const tls = await negotiateTls(address, USE, OPTIONS);
-    const client = new new PostgresPool(address, tls, 1, 10_000).Client();
+    const client = new new PostgresPool(address, tls, 1, 10_000, () => {}).Client();
     expect(client).toMatchObject({ ssl: { ca: [certificates.root.trim()] }, sslNegotiation: 'direct' });
   });
 
@@ -222,7 +222,7 @@ describe('a server that offers no TLS', () => {
       expect(await decided('prefer', 'db.example')).toBe(false);
       expect(warnings).toEqual([expect.stringMatching(/db\.example.*sslmode=require/)]);
       const tls = (await decided('require')) as ConnectionOptions;
-      const pool = new PostgresPool(parseAddress(endpoint), tls, 1, 10_000);
+      const pool = new PostgresPool(parseAddress(endpoint), tls, 1, 10_000, () => {});
       const refused = await pool.acquire().catch((thrown) => mapError(thrown, 'Postgres', USE));
       expect(refused).toMatchObject({ code: 'unavailable' });
     },

@@ -88,7 +88,7 @@ describe('a connection', () => {
 
   postgresTest('SEC-1: a server with another search_path than the URL’s is refused', async ({ endpoint }) => {
     const look = async (searchPath: string) => {
-      const pool = new PostgresPool({ ...parseAddress(plain(endpoint)), searchPath }, false, 1, 10_000);
+      const pool = new PostgresPool({ ...parseAddress(plain(endpoint)), searchPath }, false, 1, 10_000, () => {});
       const connection = new PostgresConnection(pool, USE, 1000);
       await connection.read(PID).finally(() => connection.close());
     };

@@ -174,9 +174,12 @@ export function endsSession(refusal: unknown): boolean {
   return severityOf(refusal) === 'FATAL' || severityOf(refusal) === 'PANIC';
 }
 
-/** The session may refuse writes for as long as it lives, even when its server takes them again. */
-export function refusesWrites(refusal: unknown): boolean {
-  return codeOf(refusal) === READ_ONLY;
+/**
+ * The session may repeat this error for as long as it lives, while a new one would succeed. It may be read-only from
+ * before a failover, or belong to a replaced user who has lost the tables (42501) or their schema (42P01).
+ */
+export function needsNewSession(refusal: unknown): boolean {
+  return [READ_ONLY, '42501', '42P01'].includes(codeOf(refusal));
 }
 
 /** The server, or a pooler, does not let this user in. */

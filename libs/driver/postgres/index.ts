@@ -6,6 +6,7 @@ export type { KeyedRows, KeyedSql } from './keyed-rows.ts';
 export { changeIfPossible, changeOnce, migrate, type PostgresSchema } from './migrate.ts';
 export { type DatabaseOptions, openPostgres } from './open.ts';
 export { type PostgresPool, sessionOf } from './pool.ts';
+export type { SchemaProblem } from './schema-guard.ts';
 export { uuidArray, uuidsIn } from './uuid-array.ts';
 export { channelOf, Notifier, PostgresListener, type ListenOptions } from './listener.ts';
 export { joinColumns, splitColumn } from './joined-cells.ts';

@@ -21,7 +21,7 @@ const TABLES = (schema: string): string => `
 
 const HAS_TABLES = sql`
   SELECT 1 FROM pg_class
-  WHERE relname = 'stream_consumers' AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = to_regclass('stream_ops'))`;
+  WHERE relname = 'stream_consumers' AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = 'stream_ops'::regclass)`;
 
 const NO_TABLES =
   'the tables of consumers cannot be created: create the first consumer through a relay whose role owns stream_ops, ' +

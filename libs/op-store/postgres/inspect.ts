@@ -1,4 +1,4 @@
-import { channelOf, type DatabaseOptions, openPostgres } from '@tidemark/driver/postgres';
+import { channelOf, type DatabaseOptions, openPostgres, type SchemaProblem } from '@tidemark/driver/postgres';
 import { IS_AURORA, IS_NEON } from './copies.ts';
 import { WRITER } from './index.ts';
 
@@ -14,6 +14,7 @@ export interface DatabaseFacts {
   readonly connections: number;
   readonly connectionsMax: number;
   readonly mayCreate: boolean;
+  readonly schemaProblem: SchemaProblem | null;
   /**
    * How many of the tables that were asked for exist, and those of them in which the role cannot read and change rows.
    */
@@ -78,8 +79,9 @@ export function inspectPostgres(options: DatabaseOptions, tables: readonly strin
   const brief = { poolMax: 1, acquireTimeoutMs: 10_000, ...options };
   return openPostgres(brief, { ...WRITER, writes: false }, async (connection) => {
     const [row] = await connection.read<[string]>({ text: FACTS, values: [tables.join()] });
+    const { problem } = await connection.session((client) => connection.pool.schemaGuard.inspect(client, tables));
     await connection.close();
-    return JSON.parse(row?.[0] ?? '') as DatabaseFacts;
+    return { ...(JSON.parse(row?.[0] ?? '') as DatabaseFacts), schemaProblem: problem };
   });
 }
 

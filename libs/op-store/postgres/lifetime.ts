@@ -57,7 +57,7 @@ const TABLES = (schema: string): string => `
 
 const HAS_TABLES = sql`
   SELECT 1 FROM pg_class
-  WHERE relname = 'log_lifetime' AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = to_regclass('stream_ops'))`;
+  WHERE relname = 'log_lifetime' AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = 'stream_ops'::regclass)`;
 
 const RAISE_FORMAT = sql`UPDATE op_store_format SET format = 2 WHERE format < 2`;
 

@@ -36,7 +36,7 @@ const TABLE = (schema: string): string => `
 
 const HAS_TABLE = sql`
   SELECT 1 FROM pg_class
-  WHERE relname = 'log_move' AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = to_regclass('stream_ops'))`;
+  WHERE relname = 'log_move' AND relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = 'stream_ops'::regclass)`;
 
 const hasTrigger = (table: string): string =>
   `EXISTS (SELECT FROM pg_trigger WHERE tgrelid = to_regclass('${table}') AND tgname = 'fence_log')`;

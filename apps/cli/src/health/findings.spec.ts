@@ -123,9 +123,8 @@ test('a slow response is not taken for a wrong clock', () => {
 
 test('a database that cannot keep the guarantees is reported', () => {
   const server = { version: '15', nowMs: 9000, isReadOnly: true, syncs: false, connections: 95, connectionsMax: 100 };
-  const found = problems(
-    judgeDatabase({ ...server, role: 'app', mayCreate: false, tables: 0, denied: [], vacuumHolders: [] }, 0, 10),
-  );
+  const role = { role: 'app', mayCreate: false, tables: 0, denied: [], schemaProblem: null };
+  const found = problems(judgeDatabase({ ...server, ...role, vacuumHolders: [] }, 0, 10));
   expect(found).toEqual(
     [/max_connections/, /primary/, /fsync/, /owner/, /NTP/].map((one) => expect.stringMatching(one)),
   );
@@ -140,7 +139,7 @@ test.each<[Partial<DatabaseFacts['vacuumHolders'][number]>[], RegExp[]]>([
   [[{ kind: 'prepared', id: "'p'", seconds: 600 }], [/ROLLBACK PREPARED 'p'/]],
 ])('the oldest of what holds back vacuum for long is reported: %j', (holders, expected) => {
   const server = { version: '15', nowMs: 5, isReadOnly: false, syncs: true, connections: 5, connectionsMax: 100 };
-  const role = { role: 'app', mayCreate: true, tables: 0, denied: [] };
+  const role = { role: 'app', mayCreate: true, tables: 0, denied: [], schemaProblem: null };
   const old = { kind: 'session', id: '7', program: '', transactions: 100_000, seconds: null, isOrigin: false } as const;
   const vacuumHolders = holders.map((holder) => ({ ...old, ...holder }));
   const found = problems(judgeDatabase({ ...server, ...role, vacuumHolders }, 0, 10));

@@ -104,7 +104,7 @@ function judgeClock(owner: string, skewMs: number): Finding {
 
 /** `fromMs` and `untilMs` enclose the moment at which the facts were read. */
 export function* judgeDatabase(facts: DatabaseFacts, fromMs: number, untilMs: number): Generator<Finding> {
-  const { role, connections, connectionsMax, tables, denied } = facts;
+  const { role, connections, connectionsMax, tables, denied, schemaProblem } = facts;
   const load = `Postgres ${facts.version} has ${connections} of ${connectionsMax} connections in use`;
   yield connections < FULL_SHARE * connectionsMax
     ? ok('stores', load)
@@ -114,7 +114,9 @@ export function* judgeDatabase(facts: DatabaseFacts, fromMs: number, untilMs: nu
     yield warning('stores', 'Postgres runs with fsync off: a power cut can lose acknowledged writes', 'set fsync = on');
   const held = describeHeldVacuum(facts.vacuumHolders);
   if (held !== null) yield warning('stores', held.what, held.fix);
-  if (denied.length > 0)
+  if (schemaProblem?.isFatal === false) yield warning('stores', schemaProblem.what, schemaProblem.fix);
+  if (schemaProblem?.isFatal) yield error('stores', schemaProblem.what, schemaProblem.fix);
+  else if (denied.length > 0)
     yield error(
       'rights',
       `the role ${role} lacks privileges on ${denied.join(', ')}`,
