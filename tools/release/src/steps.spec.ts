@@ -1,9 +1,12 @@
+import { globSync } from 'node:fs';
 import path from 'node:path';
 import { LAST_RELEASE } from '@tidemark/tools-services';
-import { Checkout } from './checkout.ts';
 import { allSteps, RELEASE_LIST, select, SUITES } from './steps.ts';
 
-const files = new Checkout(path.resolve(import.meta.dirname, '../../..')).files();
+const files = globSync('{apps,libs,tools}/**/*.spec.ts', {
+  cwd: path.resolve(import.meta.dirname, '../../..'),
+  exclude: ['**/node_modules'],
+});
 const steps = allSteps(files, '00000ff'.padEnd(40, 'a'));
 const specsOf = (command: readonly string[]) => command.filter((word) => word.endsWith('.spec.ts'));
 

@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs';
 import path from 'node:path';
+import { inGitCheckout } from '@tidemark/tools-services/testing';
 import {
   brokerNameRules,
   commentWidthRules,
@@ -16,9 +17,7 @@ const root = path.resolve(import.meta.dirname, '../../..');
 const markdown = (files: readonly SourceFile[]) => markdownRules(files, (name) => existsSync(path.join(root, name)));
 
 describe('the repository', () => {
-  let files: readonly SourceFile[];
-  // Not at the top level, so that the tests of tiny trees also run in a copy that is not a git checkout.
-  beforeAll(() => void (files = repository()));
+  let files: readonly SourceFile[] | undefined;
 
   test.each([
     ['names and tags its packages by their folder', packageRules],
@@ -35,7 +34,9 @@ describe('the repository', () => {
     ['BRK-6: names broker technologies only in their adapters, wiring and settings', brokerNameRules],
   ])(
     '%s',
-    (_what, rule) => {
+    (what, rule) => {
+      if (!inGitCheckout(`the repository ${what}`)) return;
+      files ??= repository();
       expect(rule(files)).toEqual([]);
     },
     120_000,
