@@ -1,4 +1,5 @@
 import { spawn, spawnSync } from 'node:child_process';
+import { skipped } from '@tidemark/tools-services/testing';
 import {
   CONSUMER,
   PUBLISHER,
@@ -44,7 +45,7 @@ test('BRK-2: if two processes publish the same keys at the same time, each is st
 });
 
 test('OPS-6: publishes whose fsync fails are unknown, those after it are stored, and what was stored survives kill -9', async () => {
-  if (spawnSync('strace', ['-V']).status !== 0) return console.warn('skipped: no strace to make an fsync fail with');
+  if (spawnSync('strace', ['-V']).status !== 0) return skipped('a failed fsync of the queue', 'strace is not on PATH');
   const { worker } = await queue.start();
   const inject = [
     '-f',

@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { committedTransactions } from '@tidemark/driver/sqlite/testing';
+import { skipped } from '@tidemark/tools-services/testing';
 import Sqlite from 'better-sqlite3';
 import type { Broker, PublishOutcome } from '../port.ts';
 import {
@@ -184,7 +185,7 @@ test('OPS-6: a file at its limit refuses publishes as full, keeps its messages, 
 
 test('OPS-6: on a full disk publishes are full and acks disk_full, and both work again once there is space', async () => {
   const folder = join(queue.folder, 'small');
-  if (!mountSmallDisk(folder)) return console.warn('skipped: no right to mount a small disk');
+  if (!mountSmallDisk(folder)) return skipped('a queue on a full disk', 'no right to mount a small disk');
   try {
     const ballast = join(folder, 'ballast');
     writeFileSync(ballast, Buffer.alloc(400_000));

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { chmodSync } from 'node:fs';
 import type { OpStore } from '../index.ts';
 import { anOp, readAll } from '../testing/index.ts';
-import { SmallDisk, serverTests, startedHere } from '@tidemark/tools-services/testing';
+import { SmallDisk, serverTests, skipped, startedHere } from '@tidemark/tools-services/testing';
 import { Scratch } from '../testing/postgres/scratch.ts';
 
 /** Nothing that the server could make small. */
@@ -81,7 +81,8 @@ afterAll(() => disk?.remove());
 onSmallDisk(
   LOG,
   async (postgres) => {
-    if (disk === null || !startedHere(LOG, postgres)) return;
+    if (disk === null) return skipped(LOG, 'no right to mount a small disk');
+    if (!startedHere(LOG, postgres)) return;
     const scratch = await new Scratch(postgres.endpoint).make();
     const { opStore } = await scratch.open();
     disk.fill(60);

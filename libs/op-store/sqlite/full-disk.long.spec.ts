@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { rmSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { skipped } from '@tidemark/tools-services/testing';
 import { anOp, readAll } from '../testing/index.ts';
 import Database from 'better-sqlite3';
 import { Scratch } from '../testing/sqlite/scratch.ts';
@@ -20,7 +21,7 @@ afterEach(async () => {
 });
 
 /** Where no small disk may be mounted. */
-const skip = () => console.warn('skipped: no right to mount a small disk');
+const skip = () => skipped('a log on a full disk', 'no right to mount a small disk');
 
 const large = (opId: string) => anOp({ opId, value: 'v'.repeat(20_000) });
 

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { type ComposeModel, ServerAbsent, composeCommand, composeViolations, run } from '@tidemark/tools-services';
+import { skipped } from '@tidemark/tools-services/testing';
 import type { Stores } from './arguments.ts';
 import { apps, imageOf, releasedImageOf, root } from './images.ts';
 import { RELEASED_FILE, composeFiles } from './system.ts';
@@ -22,7 +23,7 @@ async function composed(stores: Stores, ...more: string[]): Promise<Composed | n
     return JSON.parse(model) as Composed;
   } catch (error) {
     if (!(error instanceof ServerAbsent) || process.env['CI']) throw error;
-    process.stderr.write(`SKIPPED the compose files of the test: ${error.message}\n`);
+    skipped('the compose files of the test', error.message);
     return null;
   }
 }
@@ -30,8 +31,9 @@ async function composed(stores: Stores, ...more: string[]): Promise<Composed | n
 describe.each<Stores>(['mixed', 'postgres'])('the system with stores: %s', (stores) => {
   let model: Composed | null;
 
-  beforeAll(async () => {
-    model = await composed(stores);
+  // A skip counts only for the test during which it is reported.
+  beforeEach(async () => {
+    model ??= await composed(stores);
   }, 180_000);
 
   test('SEC-3: the tested containers are as confined as those of the compose file', () => {

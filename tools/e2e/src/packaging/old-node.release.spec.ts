@@ -2,6 +2,7 @@ import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
+import { skipped } from '@tidemark/tools-services/testing';
 import { root } from '../testing/root.ts';
 
 const run = promisify(execFile);
@@ -20,7 +21,7 @@ async function machineNode(): Promise<{ program: string; major: number } | undef
 test('OPS-3: every npm script starts under a Node that is older than the one it then runs on', async () => {
   const node = await machineNode();
   if (!node || node.major >= 24) {
-    console.warn('SKIPPED: there is no Node older than 24 on PATH to start the npm scripts with');
+    skipped('the npm scripts under an older Node', 'there is no Node older than 24 on PATH');
     return;
   }
   const { scripts } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8')) as {
