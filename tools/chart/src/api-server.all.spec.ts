@@ -103,3 +103,37 @@ apiTest(
   },
   120_000,
 );
+
+const presetTitle = 'an upgrade that has lost its preset is refused, unless the release has the preset dev';
+apiTest(
+  presetTitle,
+  async (api) => {
+    const helm = await findProgram('helm');
+    if ('kind' in helm) return skipped(presetTitle, helm.reason);
+    const chart = path.join(kubernetesFolder, 'chart');
+    const upgrade = (release: string, ...words: string[]) =>
+      run(helm.file, ['upgrade', '--install', release, chart, ...words], { env: api.helmEnv });
+    const refusal = /preset: is not given[^]*Nothing was changed[^]*--reset-then-reuse-values/;
+    const newTag = '--set=image.tag=new';
+
+    const releases = {
+      plain: 'preset=postgres',
+      renamed: 'preset=aws,settings.AWS_REGION=eu-central-1,fullnameOverride=meter',
+      single: 'preset=postgres,singlePod=true',
+    };
+    for (const [release, values] of Object.entries(releases)) {
+      await upgrade(release, '--set', values);
+      await expect(upgrade(release, newTag)).rejects.toThrow(refusal);
+    }
+    // These values keep the log, and have other problems that only the missing preset causes.
+    await expect(upgrade('plain', '--set=settings.TIDEMARK_STORE=postgres')).rejects.toThrow(refusal);
+    for (const reuse of ['--reuse-values', '--reset-then-reuse-values'])
+      expect(await upgrade('plain', newTag, reuse, '--dry-run=server')).toContain('with the preset postgres');
+    expect(await upgrade('plain', '--set=preset=dev', '--dry-run=server')).toContain('with the preset dev');
+
+    // The other releases in the namespace do not count.
+    await upgrade('trial');
+    expect(await upgrade('trial', newTag)).toContain('with the preset dev');
+  },
+  120_000,
+);
