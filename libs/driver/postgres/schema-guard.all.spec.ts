@@ -70,8 +70,6 @@ describe('at the start', () => {
   for (const [user, parameters, schema] of [
     ['first', withPath('staging'), 'staging'],
     ['first', withPath('public'), 'public'],
-    ['stranger', '', 'public'],
-    ['postgres', '', 'public'],
   ] as const)
     postgresTest(`${user} may begin another installation with "${parameters}"`, async ({ endpoint }) => {
       await install(endpoint, inLive('owner'));
@@ -79,11 +77,30 @@ describe('at the start', () => {
       expect([await service.readSchema(), service.warnings]).toEqual([schema, []]);
     });
 
+  for (const user of ['owner', 'stranger', 'postgres'])
+    postgresTest(`${user} begins another installation without a search path, and warns once`, async ({ endpoint }) => {
+      const sql = await install(endpoint, inLive('owner'));
+      await sql('ALTER ROLE owner RESET search_path');
+      expect((await start(endpoint, user)).warnings).toEqual([like(inLive(user))]);
+      expect((await start(endpoint, user)).warnings).toEqual([]);
+    });
+
+  postgresTest('the refusal does not choose between two installations', async ({ endpoint }) => {
+    await install(endpoint, inLive('owner'));
+    await start(endpoint, 'owner', withPath('staging'));
+    await expect(start(endpoint, 'first')).rejects.toThrow(/tables in live and staging.* search_path = SCHEMA/);
+  });
+
+  postgresTest('a user who may not use the first schema does not fall back to the second', async ({ endpoint }) => {
+    await install(endpoint, inLive('owner'));
+    await expect(start(endpoint, 'stranger', withPath('live,public'))).rejects.toThrow('GRANT USAGE ON SCHEMA live');
+  });
+
   postgresTest("an installation that has its tables starts beside the owner's, and warns", async ({ endpoint }) => {
     await install(endpoint, inLive('owner'));
     await start(endpoint, 'first', withPath('public'));
     const service = await start(endpoint, 'first');
-    expect([await service.readSchema(), service.warnings]).toEqual(['public', [like('the installation in live')]]);
+    expect([await service.readSchema(), service.warnings]).toEqual(['public', [like('tables in live')]]);
   });
 
   for (const [parameters, meant] of [
