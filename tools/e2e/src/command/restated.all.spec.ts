@@ -36,6 +36,9 @@ beforeAll(async () => {
     site.saveTable(table, COSTS);
   site.saveTable('split', { ...COSTS, id_field: ['date', 'customer'], partitions: 2 });
   site.saveTable('undated', { ...COSTS, totals: { usage: { by: [{ every: 'day' }], sum: ['cost'] } } });
+  const monthly = { by: [{ field: 'date', every: 'month' }], sum: ['cost'] };
+  site.saveTable('monthly', { ...COSTS, totals: { monthly } });
+  site.saveTable('credit', { ...COSTS, totals: { monthly, ...COSTS.totals } });
   site.write('first.csv', FIRST);
   site.write('large.csv', LARGE);
   await site.start();
@@ -88,6 +91,7 @@ test.each(['costs', 'split'])('--replace bills the latest exports of %s', (table
 test('--replace erases nothing if it refuses, or in a dry run', async () => {
   site.write('empty.csv', csvOf());
   site.write('rolling.csv', csvOf('2026-04-30,acme,1', '2026-05-29,acme,1'));
+  site.write('older.csv', daysOf('04', [10, 10]));
   site.write('words.csv', `${FIRST}2026-04-04,acme,12 GB\n`);
   site.write('commas.csv', `${FIRST}2026-04-04,acme,"1,50"\n`);
   site.write('undated.csv', `${FIRST}soon,acme,1\n`);
@@ -95,6 +99,7 @@ test('--replace erases nothing if it refuses, or in a dry run', async () => {
   const cases: [string, number, RegExp][] = [
     ['may.csv --yes', 1, /has events in 2026-04, but the files have none.*tidemark erase 0.kept/],
     ['rolling.csv --yes', 1, /has events on 2026-04-01, but the files cover only a part of that month/],
+    ['older.csv --yes', 1, /has events on 2026-04-03.*complete export.*missing days for good.*tidemark erase 0.kept/],
     ['words.csv --yes', 1, /:6: .*"12 GB".*\n.*1 record cannot be imported/],
     ['commas.csv --yes', 1, /:6: .*--decimal comma/],
     ['undated.csv --yes', 1, /:6: .*"soon"/],
@@ -112,6 +117,28 @@ test('--replace erases nothing if it refuses, or in a dry run', async () => {
     expect(ended.stderr).toContain('nothing was erased');
   }
   expect(await site.sum('kept')).toBe('3,24');
+});
+
+test('the messages lead from a late credit to the right invoice', async () => {
+  const may = csvOf('2026-04-01,acme,-5', '2026-05-01,acme,7');
+  site.write('credit.csv', may);
+  site.write('joined.csv', daysOf('04', [10, 10, 10, 10]) + may);
+  const steps: [string, number, RegExp][] = [
+    ['final.csv', 0, /^$/],
+    ['credit.csv', 0, /a complete export of every month with --replace/],
+    ['credit.csv --replace --yes', 1, /^[^\n]*has events on 2026-04-02/],
+    ['final.csv credit.csv --replace --yes', 1, /join files that share no rows/],
+    ['joined.csv --replace --yes', 0, /^exported files.*\n$/],
+  ];
+  for (const [args, code, stderr] of steps)
+    expect(await site.command(`ingest ${args} --table credit`)).toMatchObject({ code, stderr: like(stderr) });
+  expect(await site.bill('credit')).toEqual(['2026-04-01/2026-05-01,false,acme,5,35']);
+});
+
+test('--replace warns if the count of a total by month falls', async () => {
+  expect(await site.command('ingest final.csv --table monthly --replace --yes')).toMatchObject({ code: 0, stderr: '' });
+  const stderr = like(/^warning: the count of 2026-04 falls from 4 to 3/);
+  expect(await site.command('ingest so-far.csv --table monthly --replace --yes')).toMatchObject({ code: 0, stderr });
 });
 
 describe('a replacement', () => {
@@ -135,12 +162,13 @@ describe('a replacement', () => {
     const { port } = gateway.address() as AddressInfo;
     const services = ['ingest', 'relay', 'fold'].map((name) => `--${name} http://127.0.0.1:${port}/${name}`);
     const line = `ingest large.csv --replace --yes --table killed ${services.join(' ')}`;
-    await site.succeed('ingest final.csv --table killed --replace --yes');
+    await site.succeed('ingest final.csv --table killed');
     const child = spawn(process.execPath, ['tidemark.mjs', ...line.split(' ')], { cwd: site.folder, env: {} });
     try {
       const [stderr, [code, signal]] = await Promise.all([text(child.stderr), once(child, 'exit')]);
       await site.succeed(line);
       expect(await site.sum('killed')).toBe('3000,3000');
+      await site.succeed('erase killed --yes');
       return { code, signal, stderr: stderr.replace(`tidemark ${line}`, 'THE COMMAND') };
     } finally {
       gateway.close().closeAllConnections();
