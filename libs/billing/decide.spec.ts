@@ -29,6 +29,13 @@ const FREE_TIER = { warnings: [flaw('ungrouped', 14, 'customer')] };
 const WITH_COST = { columns: [...COLUMNS, 'sum.cost', 'max.cost', 'latest.cost'] };
 
 describe('INV-3: the verdict', () => {
+  test('an unfinished replacement is the only warning, and cannot be accepted', () => {
+    expect(decide({ ...SILENT, isBeingReplaced: true, accept: 'empty=1' }).verdict).toMatchObject({
+      warnings: [{ message: expect.stringContaining('tidemark consumers remove 0.calls unfinished-replace') }],
+      failure: { accept: null },
+    });
+  });
+
   test.each<[string, Month[]]>([
     ['a first month', [HONEST]],
     ['a late event', [HONEST, LATE]],

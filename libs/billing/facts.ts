@@ -37,6 +37,8 @@ export interface Facts {
   readonly watermark: Pick<Read<Watermark>, 'revisions' | 'void' | 'build'>;
   /** The sum of the seqs through which the table's streams were erased. */
   readonly erasedThrough: string;
+  /** Whether an `ingest --replace` was unfinished during the queries. */
+  readonly isBeingReplaced: boolean;
 }
 
 /** What the total has for one period now. */

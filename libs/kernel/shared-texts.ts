@@ -13,6 +13,8 @@ export const ENDED_IN_WAIT = 'the right to read this stream has ended';
 export const NO_RETENTION = 'this log has no retention and no archive';
 /** Begins the error of a reject whose id belongs to another record. The id field follows. */
 export const SAME_ID = 'a record with other content has the same ';
+/** The name of the consumer that a table has while `ingest --replace` is unfinished. */
+export const REPLACE_MARKER = 'unfinished-replace';
 
 // `tidemark start` reads these from services of its own build.
 export const ADDRESS_IN_USE = 'is already in use by another process';

@@ -24,6 +24,7 @@ export interface Month extends UsageChanges {
   readonly unstored?: Partial<Unstored>;
   readonly watermark?: Partial<Facts['watermark']>;
   readonly erasedThrough?: string;
+  readonly isBeingReplaced?: boolean;
   readonly nowMs?: number;
 }
 
@@ -70,6 +71,7 @@ export function factsOf(...months: readonly Month[]): Facts {
     unstored: { ...NONE_UNSTORED, ...month.unstored },
     watermark: { revisions: { '(totals)': 1 }, build: null, ...month.watermark },
     erasedThrough: month.erasedThrough ?? '0',
+    isBeingReplaced: month.isBeingReplaced ?? false,
   };
 }
 

@@ -54,6 +54,10 @@ test.each<[RegExp, Partial<Facts>]>([
   [/field typ/, { ...row({ missing_field: { field: 'typ', after: 2n } }), ...warns('relay', MISSING_FIELD) }],
   [/a field that no event has/, warns('relay', MISSING_FIELD)],
   [/^warning .* -> start its worker/, row({ kind: 'consumer', holder: null, moved_at: LONG_AGO })],
+  [
+    /^warning .*--replace .* -> wait for it, or run it again$/,
+    row({ kind: 'consumer', name: 'unfinished-replace', holder: null, moved_at: LONG_AGO }),
+  ],
   [/^note .* has not moved since/, row({ kind: 'consumer', moved_at: LONG_AGO })],
   [
     /^warning TidemarkSignaturesRefused: 0.t .* 30 requests: no match/,
@@ -86,6 +90,7 @@ test.each<[string, Partial<ConsumerStatus>]>([
   ['a webhook without a holder and without lag', { holder: null, lag: 0n }],
   ['a webhook that waits for the first op of its stream', { stream: 'notes', head: 0n, lag: 0n }],
   ['a webhook of a used stream that is named like a table', { stream: 'events' }],
+  ['a replacement that has just begun', { kind: 'consumer', name: 'unfinished-replace', holder: null }],
   ['a consumer whose worker has just stopped', { kind: 'consumer', holder: null }],
 ])('%s is healthy', (_, change) => {
   expect(found(row(change))).toEqual([]);

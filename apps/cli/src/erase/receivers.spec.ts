@@ -4,6 +4,7 @@ import { effectsOnReceivers } from './receivers.ts';
 const consumers = [
   { stream: '0.t', kind: 'webhook', name: 'crm', lag: 5, parked: [{}, {}] },
   { stream: '0.t_rejected', kind: 'consumer', name: 'audit', lag: 0, parked: [] },
+  { stream: 'unread', kind: 'consumer', name: 'unfinished-replace', lag: 9, parked: [] },
   { stream: 'other', kind: 'consumer', name: 'billing', lag: 9, parked: [] },
 ];
 const FORGET = expect.stringContaining('delete the op ids');

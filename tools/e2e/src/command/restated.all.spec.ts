@@ -1,10 +1,6 @@
 // Exports that restate their rows: the warning of a plain import, and --replace.
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { createServer, request as forward } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { text } from 'node:stream/consumers';
 import { buildServices } from '../testing/service-process.ts';
+import { billAroundKill, ERASES_VIEWS, LARGE, runDisturbed, STORES } from './disturbed-replace.ts';
 import { billRestatedExports, COSTS, csvOf, daysOf, VendorSite } from './vendor-site.ts';
 
 jest.setTimeout(300_000);
@@ -25,8 +21,6 @@ const LATER_EXPORTS: [table: string, content: string, stderr: RegExp][] = [
   ['neighbour', daysOf('04', [1, 2], 'globex'), /^$/],
   ['wider', 'date,customer,tag,cost\n2026-05-01,acme,a,1\n', /^$/],
 ];
-/** Has three batches, each of which widens the span of the file. */
-const LARGE = csvOf(...Array.from({ length: 3000 }, (_, n) => `2026-04-0${[4, 7, 1][Math.floor(n / 1100)]},acme,1`));
 
 let site: VendorSite;
 beforeAll(async () => {
@@ -35,9 +29,10 @@ beforeAll(async () => {
   for (const table of ['kept', 'killed', 'voided', 'large', 'completed', ...LATER_EXPORTS.map(([name]) => name)])
     site.saveTable(table, COSTS);
   site.saveTable('split', { ...COSTS, id_field: ['date', 'customer'], partitions: 2 });
+  site.saveTable('halves', { ...COSTS, partitions: 2 });
   site.saveTable('undated', { ...COSTS, totals: { usage: { by: [{ every: 'day' }], sum: ['cost'] } } });
   const monthly = { by: [{ field: 'date', every: 'month' }], sum: ['cost'] };
-  site.saveTable('monthly', { ...COSTS, totals: { monthly } });
+  site.saveTable('coarse', { ...COSTS, totals: { monthly } });
   site.saveTable('credit', { ...COSTS, totals: { monthly, ...COSTS.totals } });
   site.write('first.csv', FIRST);
   site.write('large.csv', LARGE);
@@ -136,56 +131,26 @@ test('the messages lead from a late credit to the right invoice', async () => {
 });
 
 test('--replace warns if the count of a total by month falls', async () => {
-  expect(await site.command('ingest final.csv --table monthly --replace --yes')).toMatchObject({ code: 0, stderr: '' });
+  expect(await site.command('ingest final.csv --table coarse --replace --yes')).toMatchObject({ code: 0, stderr: '' });
   const stderr = like(/^warning: the count of 2026-04 falls from 4 to 3/);
-  expect(await site.command('ingest so-far.csv --table monthly --replace --yes')).toMatchObject({ code: 0, stderr });
+  expect(await site.command('ingest so-far.csv --table coarse --replace --yes')).toMatchObject({ code: 0, stderr });
 });
 
 describe('a replacement', () => {
-  const ERASES_VIEWS = /^DELETE \/fold/;
-  const STORES = /^POST \/ingest(?!.*validate)/;
-
-  /** Runs the command through a gateway, which calls `disturb` instead of forwarding the nth request that matches. */
-  async function runDisturbed(pattern: RegExp, nth: number, disturb: (pid: number) => unknown) {
-    let matches = 0;
-    const gateway = createServer((request, response) => {
-      const { method, url = '', headers } = request;
-      if (pattern.test(`${method} ${url}`) && ++matches === nth)
-        return void Promise.resolve(disturb(child.pid!)).then(() => response.writeHead(503).end());
-      const target = url.replace(/^\/(\w+)/, (_, service: 'ingest' | 'relay' | 'fold') => site.urls[service]);
-      const sent = forward(target, { method, headers }, (got) =>
-        got.pipe(response.writeHead(got.statusCode!, got.headers)),
-      );
-      request.pipe(sent.on('error', () => response.destroy()));
-    });
-    await once(gateway.listen(0, '127.0.0.1'), 'listening');
-    const { port } = gateway.address() as AddressInfo;
-    const services = ['ingest', 'relay', 'fold'].map((name) => `--${name} http://127.0.0.1:${port}/${name}`);
-    const line = `ingest large.csv --replace --yes --table killed ${services.join(' ')}`;
-    await site.succeed('ingest final.csv --table killed');
-    const child = spawn(process.execPath, ['tidemark.mjs', ...line.split(' ')], { cwd: site.folder, env: {} });
-    try {
-      const [stderr, [code, signal]] = await Promise.all([text(child.stderr), once(child, 'exit')]);
-      await site.succeed(line);
-      expect(await site.sum('killed')).toBe('3000,3000');
-      await site.succeed('erase killed --yes');
-      return { code, signal, stderr: stderr.replace(`tidemark ${line}`, 'THE COMMAND') };
-    } finally {
-      gateway.close().closeAllConnections();
-    }
-  }
+  test('INV-3: fails the invoices of a split table until it has succeeded', () => billAroundKill(site, 'halves'));
 
   test.each([
     ['SIGKILL', ERASES_VIEWS, 1, /^$/],
-    ['SIGKILL', STORES, 2, /^exported files.*\n$/],
     ['SIGINT', STORES, 2, /interrupted\nthe table may be incomplete.*: THE COMMAND\n$/],
   ])('that gets %s at %s is completed by the same command', async (signal, pattern, nth, stderr) => {
-    const ended = await runDisturbed(pattern, nth, (pid) => process.kill(pid, signal));
+    const ended = await runDisturbed(site, 'killed', { pattern, nth, disturb: (pid) => process.kill(pid, signal) });
+    await site.succeed('erase killed --yes');
     expect(ended).toMatchObject({ signal, stderr: like(stderr) });
   });
 
   test('fails if another import has added rows meanwhile', async () => {
-    const ended = await runDisturbed(STORES, 2, () => site.succeed('ingest final.csv --table killed'));
+    const disturb = () => site.succeed('ingest final.csv --table killed');
+    const ended = await runDisturbed(site, 'killed', { pattern: STORES, nth: 2, disturb });
     const stderr = like(/counts 3004 events in 2026-04, but the files had 3000.*\n.*THE COMMAND\n$/);
     expect(ended).toMatchObject({ code: 1, stderr });
   });
