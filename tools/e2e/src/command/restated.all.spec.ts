@@ -122,7 +122,7 @@ test('the messages lead from a late credit to the right invoice', async () => {
     ['final.csv', 0, /^$/],
     ['credit.csv', 0, /a complete export of every month with --replace/],
     ['credit.csv --replace --yes', 1, /^[^\n]*has events on 2026-04-02/],
-    ['final.csv credit.csv --replace --yes', 1, /join files that share no rows/],
+    ['final.csv credit.csv --replace --yes', 1, /only the newest.*join.*different months that share no rows/],
     ['joined.csv --replace --yes', 0, /^exported files.*\n$/],
   ];
   for (const [args, code, stderr] of steps)
