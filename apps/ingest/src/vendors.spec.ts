@@ -113,3 +113,12 @@ test("an order's own name counts in the fingerprint, if it is posted to a Shopif
   };
   expect(await fingerprint('#1001')).not.toBe(await fingerprint('#1002'));
 });
+
+test("only Shopify's test events get the field test", async () => {
+  ingest.setOptions('shopify', { keepsHeaders: true });
+  for (const value of ['true', 'false']) {
+    const { headers, body } = deliveryOf('shopify', value, now);
+    await ingest.deliver('shopify', { headers: { ...headers, 'x-shopify-test': value }, body });
+  }
+  expect(ingest.events().map(({ data }) => JSON.parse(data).test)).toEqual(['true', undefined]);
+});

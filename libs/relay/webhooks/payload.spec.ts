@@ -47,6 +47,7 @@ test("a vendor's request has the vendor's id and type, and only the vendor's sig
   expect(forward({ format: 'github' }, { event: 'push' })).toEqual({
     'X-GitHub-Delivery': 'theirs',
     'X-GitHub-Event': 'push',
+    'X-Hub-Signature': expect.stringMatching(/^sha1=/),
     'X-Hub-Signature-256': expect.stringMatching(/^sha256=/),
     'webhook-id': 'ours',
   });
