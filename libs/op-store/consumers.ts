@@ -59,7 +59,7 @@ export interface ParkedBatch {
   readonly last: bigint;
   /** The batch's `webhook-id`. */
   readonly id: string;
-  /** The receiver's HTTP status. */
+  /** The receiver's HTTP status, or 0 if it gave no response. */
   readonly status: number;
   readonly atMs: number;
   /** An operator has asked for it to be sent once more. */

@@ -1,4 +1,5 @@
 import { useContext } from 'preact/hooks';
+import { describeStatus } from '@tidemark/wire/checks';
 import type { ConsumerStatus, ParkedBatch } from '@tidemark/wire/responses';
 import { call, exchange, list, type Page, path, whole, type Read } from './api.ts';
 import { topicOf } from './names.ts';
@@ -136,7 +137,7 @@ const PARKED_COLUMNS: Column<Parked>[] = [
     'Ops',
     ({ of, after, last }) => <Link to={path`#/streams/${of.stream}/ops/${last}`} text={`${after + 1n} to ${last}`} />,
   ],
-  ['Status', ({ status, retry }) => `${status}${retry ? ', a retry is waiting' : ''}`, 'short'],
+  ['Status', ({ status, retry }) => `${describeStatus(status)}${retry ? ', a retry is waiting' : ''}`, 'short'],
   ['Parked at', ({ at }) => <Time of={at} />],
   ['Actions', (batch) => <BatchButtons batch={batch} />, 'actions'],
 ];

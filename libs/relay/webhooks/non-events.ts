@@ -2,7 +2,7 @@
 import { asFault } from '@tidemark/kernel';
 import type { SequencedOp } from '@tidemark/op-store';
 import { type Op, isEventOf, parseStreamName, withoutPartition } from '@tidemark/wire';
-import { BATCH_OPS_MAX, type BatchLog, type Range, readRange } from './batch.ts';
+import { BATCH_OPS_MAX, type Batch, type BatchLog, readRange } from './batch.ts';
 import { type Payload, payloadOf } from './payload.ts';
 
 const tableOf = (stream: string): string | undefined => parseStreamName(withoutPartition(stream))?.table;
@@ -37,12 +37,13 @@ export class StrayOps {
     this.#stream = stream;
   }
 
-  /** True if the stream is a table's, and the range has none of its events. Throws the faults of the log. */
-  async areAllIn(range: Range, bytesMax: number): Promise<boolean> {
+  /** True if the batch is one op of a table that lacks the fields and is no event. Throws the faults of the log. */
+  async isStray(batch: Batch, bytesMax: number): Promise<boolean> {
+    if (batch.ops !== 1 || batch.content.kind !== 'unfit') return false;
     if (tableOf(this.#stream) === undefined) return false;
-    if (this.#hasEvent(await readRange(this.#log, this.#stream, range))) return false;
-    const earlier = range.after > BATCH_OPS_MAX ? range.after - BigInt(BATCH_OPS_MAX) : 0n;
-    for (const after of [range.last, earlier]) this.#isTable ||= await this.#hasEventAfter(after, bytesMax);
+    if (this.#hasEvent(await readRange(this.#log, this.#stream, batch))) return false;
+    const earlier = batch.after > BATCH_OPS_MAX ? batch.after - BigInt(BATCH_OPS_MAX) : 0n;
+    for (const after of [batch.last, earlier]) this.#isTable ||= await this.#hasEventAfter(after, bytesMax);
     return this.#isTable;
   }
 

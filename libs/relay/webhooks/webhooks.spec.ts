@@ -598,11 +598,82 @@ describe('CON-9: without strict order', () => {
     expect(pauses).toEqual([30, 60, 120, 240, 480, 960, 1920, 3600, 3600]);
   });
 
-  test.each([401, 403, 408, 429, 502, 503, 504, 308])('a %d parks nothing', async (code) => {
+  test.each([401, 403, 408, 429, 502, 503, 504, 308])('a %d for all events parks nothing', async (code) => {
     const { site } = await withHandler(2, () => code);
     await site.start(UNORDERED);
     await site.pass(60);
-    expect([new Set(site.sent().flat()), (await site.row()).parked]).toEqual([new Set([1]), []]);
+    const tried = [401, 403, 502, 504].includes(code) ? [1, 2] : [1];
+    expect([new Set(site.sent().flat()), (await site.row()).parked]).toEqual([new Set(tried), []]);
+  });
+
+  const TIMEOUT: Reply = { kind: 'unanswered', reason: 'slow', cause: 'timeout' };
+
+  test.each([...[401, 403, 502, 504].map((code) => status(code)), LOST, TIMEOUT])(
+    'CON-4, CON-5: later events pass ten that get %j, which are retried under their ids',
+    async (reply) => {
+      const { site, accepted } = await withHandler(13, () => 200);
+      const accept = site.reply;
+      site.reply = (seqs, url) => (seqs[0]! >= 2 && seqs[0]! <= 11 ? reply : accept(seqs, url));
+      await site.start(UNORDERED);
+      await site.pass(3);
+      expect(site.requests.flatMap(({ seqs }) => seqs)).toEqual([1, 2, 2, ...upTo(13).slice(1)]);
+      const parked = upTo(10).map((n) => ({ last: BigInt(n + 1), status: 'status' in reply ? reply.status : 0 }));
+      expect(await site.row()).toMatchObject({ lag: 0n, failure: null, parked });
+      site.reply = accept;
+      await site.pass(40);
+      expect(accepted).toEqual([1, 12, 13, ...upTo(11).slice(1)]);
+      expect(new Set(site.requests.map(({ id }) => id)).size).toBe(13);
+    },
+  );
+
+  test.each([11, 20])('CON-4: while %d of 20 events get a 502, none is parked, and the order holds', async (count) => {
+    let isBroken = true;
+    const { site, accepted } = await withHandler(20, (n) => (isBroken && n <= count ? 502 : 200));
+    await site.start(UNORDERED);
+    await site.pass(100);
+    expect(await site.row()).toMatchObject({ cursor: 0n, parked: [] });
+    isBroken = false;
+    await site.pass(200);
+    expect(accepted).toEqual(upTo(20));
+    expect(new Set(site.requests.map(({ id }) => id)).size).toBe(20);
+  });
+
+  test.each([
+    [status(502), false],
+    [TIMEOUT, false],
+    [status(502, '1'), true],
+    [DOWN, true],
+  ])('CON-4: no event passes one that gets %j; unordered: %s', async (reply, isUnordered) => {
+    const { site } = await withHandler(2, () => 200);
+    site.reply = () => reply;
+    await site.start({ ...UNORDERED, isUnordered });
+    await site.pass(30);
+    expect(new Set(site.sent().flat())).toEqual(new Set([1]));
+  });
+
+  test("a later event's Retry-After is obeyed", async () => {
+    const { site } = await withHandler(3, () => 200);
+    site.reply = ([n]) => (n === 1 ? status(502) : status(429, '100'));
+    await site.start(UNORDERED);
+    await site.pass(100);
+    expect(site.sent().flat()).toEqual([1, 1, 1, 2]);
+  });
+
+  test.each([{ where: parseWhere('{"type":"rare"}') }, { except: [parseWhere('{"type":"frequent"}')] }])(
+    'refused and filtered events after a failed one do not block the rest: %#',
+    async (filter) => {
+      const { site, accepted } = await withHandler(150, (n) => ({ 50: 401, 100: 500 })[n] ?? 200);
+      await site.start({ ...UNORDERED, ...filter });
+      await site.pass(400);
+      expect([accepted, (await site.row()).parked]).toMatchObject([[150], [{ last: 50n }, { last: 100n }]]);
+    },
+  );
+
+  test('no event passes failed ones that cannot all be parked', async () => {
+    const { site, accepted } = await withHandler(102, (n) => ({ 100: 502, 101: 502, 102: 200 })[n] ?? 422);
+    await site.start({ ...UNORDERED, parkOn: [422] });
+    await site.pass(20);
+    expect([accepted, await site.row()]).toMatchObject([[], { cursor: 99n }]);
   });
 
   test('a refusal delays the others only briefly, also after an outage and with Retry-After', async () => {

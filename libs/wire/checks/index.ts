@@ -16,7 +16,7 @@ export {
   STALL_MS,
   type StreamFacts,
 } from './check.ts';
-export { mayNameTable, MISSING_FIELD, tableOf } from './consumers.ts';
+export { describeStatus, mayNameTable, MISSING_FIELD, NO_RESPONSE, tableOf } from './consumers.ts';
 export { isStoreCheck } from './services.ts';
 export { FIX_FILE, MIXED_RULES } from './tables.ts';
 

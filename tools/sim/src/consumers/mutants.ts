@@ -24,6 +24,13 @@ const parkedOnlyIn = (row: Consumer, other: Consumer) =>
 
 const isAccepted = (reply: Reply): boolean => reply.kind === 'answered' && reply.status === 204;
 
+function replaceStatus(from: number, to: number): (post: Post) => Post {
+  return (post) => async (request, signal) => {
+    const reply = await post(request, signal);
+    return reply.kind === 'answered' && reply.status === from ? { ...reply, status: to } : reply;
+  };
+}
+
 export const CONSUMER_MUTANTS: Readonly<Record<string, ConsumerMutant>> = {
   'cuts the batch anew after a takeover': { caughtIn: 'webhooks', by: /an op had two effects/, write: cutAnew },
   'cuts the batch anew, and names it by its first seq': {
@@ -59,6 +66,16 @@ export const CONSUMER_MUTANTS: Readonly<Record<string, ConsumerMutant>> = {
         return failures < 3 ? reply : { kind: 'answered', status: 422 };
       };
     },
+  },
+  'tries later ops after a 503': {
+    caughtIn: 'webhooks-passed',
+    by: /CON-4/,
+    post: replaceStatus(503, 502),
+  },
+  'parks after a 502 although no later op was accepted': {
+    caughtIn: 'webhooks-passed',
+    by: /parked that nobody refused/,
+    post: replaceStatus(502, 500),
   },
   'copies parked ops to a dead-letter stream': {
     caughtIn: 'webhooks-erased',

@@ -14,12 +14,14 @@ export interface ConsumerCase {
   readonly kind: 'webhook' | 'consumer';
   /** What the operator does besides retrying parked batches. */
   readonly operator?: 'moves' | 'erases';
+  readonly isUnordered?: true;
 }
 
 export const CONSUMER_CASES: readonly ConsumerCase[] = [
   { name: 'webhooks', kind: 'webhook', about: 'two relays send a webhook, and are killed and paused' },
   { name: 'webhooks-moved', kind: 'webhook', operator: 'moves', about: 'the same, while its cursor is moved back' },
   { name: 'webhooks-erased', kind: 'webhook', operator: 'erases', about: 'the same, while its stream is erased' },
+  { name: 'webhooks-passed', kind: 'webhook', isUnordered: true, about: 'the same, while later ops pass failed ones' },
   { name: 'consumers', kind: 'consumer', operator: 'moves', about: 'two workers share a consumer that is moved back' },
 ];
 
@@ -43,7 +45,7 @@ const CALM_MS = 900_000;
 /** A storm with appends, and then a calm in which every op must arrive. */
 export async function runConsumers(one: ConsumerCase, seed: number, options: RunOptions = {}): Promise<ConsumerRun> {
   const scheduler = new Scheduler(new SeededChoices(seed), 'timed', new Trace(options.traceLines));
-  const world = new ConsumerWorld(scheduler, options.mutant ?? {});
+  const world = new ConsumerWorld(scheduler, options.mutant ?? {}, one.isUnordered);
   const { judge, network, log } = world;
   const erased = new Set<string>();
   let head = 0n;

@@ -12,14 +12,17 @@ export const KEY = { stream: 'orders', name: 'crm' };
 
 const LIMITS = { ops: 5, bytes: 1024 * 1024 };
 const ENTRY = { ...KEY, url: 'receiver', secretFile: 'secret', from: 0n, limits: LIMITS, parkOn: [422] };
+const UNORDERED_ENTRY = { ...ENTRY, limits: { ...LIMITS, ops: 1 }, isUnordered: true };
 const KEYS = [createSecretKey(Buffer.from('secret'))];
 /** The receiver refuses every op whose seq is a multiple of this, until the storm is over. */
 const POISON = 17;
+/** Without strict order, it also returns 502 for two ops in a row out of this many. */
+const CRASHING = 7;
 
 /** One log with one row, its receiver, and the real code of relays and workers around them. */
 export class ConsumerWorld {
   readonly log = new MemoryOpStore();
-  readonly judge = new Judge();
+  readonly judge: Judge;
   readonly network: Network;
   isReceiverDown = false;
   readonly #rows = new MemoryConsumerRows();
@@ -27,9 +30,12 @@ export class ConsumerWorld {
   readonly #mutant: Partial<ConsumerMutant>;
   readonly #receivedIds = new Set<string>();
   readonly #relays: Webhooks[] = [];
+  readonly #isUnordered: boolean;
   #processes = 0;
 
-  constructor(scheduler: Scheduler, mutant: Partial<ConsumerMutant>) {
+  constructor(scheduler: Scheduler, mutant: Partial<ConsumerMutant>, isUnordered = false) {
+    this.judge = new Judge(isUnordered);
+    this.#isUnordered = isUnordered;
     this.#scheduler = scheduler;
     this.#mutant = mutant;
     this.network = new Network(scheduler);
@@ -61,11 +67,13 @@ export class ConsumerWorld {
 
   runRelay(process: SimProcess, stopping: AbortSignal): Promise<void> {
     const rules = this.rulesFor(process);
-    const post = (request: WebhookRequest): Promise<Reply> => {
+    const post = async (request: WebhookRequest): Promise<Reply> => {
       if (process.alive) this.judge.sent(request);
-      return this.network
+      const reply = await this.network
         .call(process, 'posts', 0.1, async () => this.#receive(request))
-        .catch(() => ({ kind: 'unanswered', reason: 'no response' }));
+        .catch((): Reply => ({ kind: 'unanswered', reason: 'no response' }));
+      this.judge.replied(request, reply);
+      return reply;
     };
     const relay = new Webhooks({
       consumers: this.#storeFor(process),
@@ -80,7 +88,7 @@ export class ConsumerWorld {
       log: { info() {}, warn() {} },
       metrics: { posted() {} },
     });
-    relay.configure([ENTRY]);
+    relay.configure([this.#isUnordered ? UNORDERED_ENTRY : ENTRY]);
     this.#relays.push(relay);
     return relay.run(stopping);
   }
@@ -109,6 +117,8 @@ export class ConsumerWorld {
       network.anomalies.parked++;
       return { kind: 'answered', status: 422 };
     }
+    if (this.#isUnordered && network.isStormy && seqs.some((seq) => seq % CRASHING < 2))
+      return { kind: 'answered', status: 502 };
     if (this.#receivedIds.has(id)) network.anomalies.repeat++;
     else for (const seq of seqs) judge.applied(seq);
     this.#receivedIds.add(id);
