@@ -23,7 +23,7 @@ export const ParkedView = () => (
       source={PARKED_STREAMS}
       countOf={({ parked }) => parkedText(parked)}
       label="Stream id"
-      empty="No op is parked."
+      empty="The fold has parked no op. For a webhook's parked events, see Consumers."
     >
       {(stream) => <ParkedOps stream={stream} />}
     </Choice>
@@ -136,7 +136,7 @@ export function ParkedOps({ stream: name }: { stream: string }) {
     <Changeable
       title={`Parked in ${name}`}
       source={list<ParkedOp>('fold-worker', path`/v1/streams/${name}/parked`, 'parked', 'seq')}
-      empty="No op of this stream is parked."
+      empty="The fold has parked no op of this stream. For a webhook's parked events, see Consumers."
       columns={columns}
       changes={changes}
       isAdmin={isAdmin}

@@ -93,7 +93,9 @@ describe('documents', () => {
     });
     expect(one).toEqual({ code: 0, stdout: `${RIDE}\n`, stderr: '' });
     const other = await tidemark('documents 0.rides per', { ...kinds, '/documents/per': page([]) });
-    expect(other.stderr).toMatch(/^0.rides has no kind per; its kinds: per_customer, rides\n/);
+    expect(other.stderr).toMatch(
+      /^0.rides has no document with the id per, and no such kind; its kinds: per_customer, rides\n/,
+    );
     expect(await tidemark('documents plain', kinds)).toMatchObject({ code: 2, stderr: like(/per_customer, rides/) });
     const none = await tidemark('documents 0.rdes', {
       '/documents/rdes': page([]),

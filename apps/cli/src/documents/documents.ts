@@ -138,8 +138,8 @@ async function list(call: Call, source: Source): Promise<void> {
   if (listing.count === 0) {
     const kinds = await kindsOf(source.api, source.stream);
     const record = kinds?.includes(source.kind) ? null : await recordMeant(call, source);
-    if (record !== null) return show(call, record, source.kind);
-    await sayWhatExists(source, kinds, { streams: !call.json });
+    if (record?.status === 200) return show(call, record.source, source.kind);
+    await sayWhatExists(source, kinds, { streams: !call.json, lacksId: record?.status === 404 });
   }
   await listing.sayEnd();
 }
@@ -148,15 +148,17 @@ async function* rowsOf(source: Source, pages: AsyncIterable<Page> | Iterable<Pag
   for await (const page of pages) yield page.documents.map((one) => shownRowOf(source, one));
 }
 
-/**
- * Returns the table's records as the source if the given kind is really a record's id, as in `documents 0.rides R-1`.
- */
-async function recordMeant({ values, flags }: Call, { api, stream, kind }: Source): Promise<Source | null> {
+/** Looks the given kind up as a record's id, as in `documents 0.rides R-1`. Returns null if it cannot be one. */
+async function recordMeant(
+  { values, flags }: Call,
+  { api, stream, kind }: Source,
+): Promise<{ source: Source; status: number } | null> {
   const table = topicOf(stream)?.table;
   const isList = flags.has('csv') || ['where', 'after', 'limit'].some((name) => name in values);
   if (table === undefined || table === kind || isList) return null;
   const records = { api, stream, kind: table };
-  return (await api.send('GET', `${listRoute(records)}/${segment(kind)}`)).status === 200 ? records : null;
+  const { status } = await api.send('GET', `${listRoute(records)}/${segment(kind)}`);
+  return { source: records, status };
 }
 
 const PAGE = 1000;

@@ -33,15 +33,16 @@ export async function otherStreams(api: Api, asked: string): Promise<string> {
 
 /**
  * Says what exists instead, if the stream has no documents of the kind. With `streams` false it does not list the
- * streams, which spares a program that polls.
+ * streams, which spares a program that polls. `lacksId`: the kind was also looked up as a record's id, in vain.
  */
 export async function sayWhatExists(
   { api, stream, kind }: Source,
   kinds: readonly string[] | null,
-  { streams }: { streams: boolean },
+  { streams, lacksId = false }: { streams: boolean; lacksId?: boolean },
 ): Promise<void> {
   if (kinds === null || kinds.includes(kind)) return;
-  if (kinds.length > 0) complain(`${stream} has no kind ${kind}; its kinds: ${someOf(kinds)}`);
+  const missing = lacksId ? `no document with the id ${kind}, and no such kind` : `no kind ${kind}`;
+  if (kinds.length > 0) complain(`${stream} has ${missing}; its kinds: ${someOf(kinds)}`);
   else complain(`${stream} has no documents${streams ? `; ${await otherStreams(api, stream)}` : ''}`);
 }
 

@@ -43,6 +43,12 @@ test.each([
   expect(readdirSync('.')).toEqual([]);
 });
 
+test('it says when a webhook begins at the head, and how to send the events until then', async () => {
+  expect((await add('a')).stdout).toMatch(/begins at the relay's next start.*\n.*consumers move 0.orders a \S+Z\n/);
+  expect((await add('b', '--from', 'head')).stdout).toContain('begins when a relay reads the entry');
+  expect((await add('c', '--from', '0')).stdout).not.toContain('begins');
+});
+
 test('a file with a mistake is left alone', async () => {
   writeFileSync('webhooks.json', '[]');
   expect(await add('a')).toMatchObject({ code: 1, stderr: expect.stringContaining('webhooks.json: the document') });

@@ -54,7 +54,7 @@ function viewsOf({ name, features }: (typeof TABLES)[number]): View[] {
     [`tables/0/${name}`, features.has('totals') ? total : 'This table has no totals'],
     [`streams/0.${name}/documents`, hasDocuments ? EVENT.customer : 'This stream has no documents'],
     [`streams/0.${name}/ops`, !hasEvents ? 'no ops' : features.has('partitions') ? 'Partition 2' : EVENT.event_id],
-    [`streams/0.${name}/parked`, 'No op of this stream is parked'],
+    [`streams/0.${name}/parked`, 'The fold has parked no op of this stream'],
   ];
   if (features.has('totals')) views.push([`tables/0/${name}/usage`, total]);
   return views;
