@@ -122,3 +122,18 @@ test("only Shopify's test events get the field test", async () => {
   }
   expect(ingest.events().map(({ data }) => JSON.parse(data).test)).toEqual(['true', undefined]);
 });
+
+test("a schema need not allow the field test of Shopify's test events, and still checks the rest", async () => {
+  ingest.setOptions('shopify', { keepsHeaders: true });
+  const properties = { id: {}, topic: {}, shop: {}, api_version: {}, event_id: {}, body: { type: 'object' } };
+  await ingest.setSchema('shopify', { type: 'object', properties, additionalProperties: false });
+  const deliverTest = (id: string, body = DATA) => {
+    const { headers } = deliveryOf('shopify', id, now, { body });
+    return ingest.deliver('shopify', { headers: { ...headers, 'x-shopify-test': 'true' }, body });
+  };
+  await ingest.deliver('shopify', deliveryOf('shopify', 'old', now));
+  expect(await deliverTest('old')).toContain('"duplicates":1');
+  expect(await deliverTest('new')).toContain('"succeeded":1');
+  expect(ingest.events().map(({ data }) => JSON.parse(data).test)).toEqual([undefined, 'true']);
+  expect(await deliverTest('bad', '[]')).toContain('/body: must be object');
+});

@@ -1,5 +1,5 @@
 import { createHmac } from 'node:crypto';
-import { fixedTables } from '@tidemark/ingest';
+import { fixedTables, loadSchemaCompiler } from '@tidemark/ingest';
 import { SECRET, senderTable } from '@tidemark/ingest/testing';
 import type { SenderSettings } from '@tidemark/tables';
 import { decodeEvent } from '@tidemark/wire';
@@ -62,6 +62,11 @@ export async function startVendors() {
     /** Does what an edit of the table's file would. */
     setOptions(vendor: Vendor, options: Partial<SenderSettings>): void {
       Object.assign(tables[VENDORS.indexOf(vendor)]!.sender!, options);
+    },
+    async setSchema(vendor: Vendor, document: object): Promise<void> {
+      const compiled = (await loadSchemaCompiler())(document);
+      if (compiled.kind === 'refused') throw new Error(compiled.reason);
+      Object.assign(tables[VENDORS.indexOf(vendor)]!, { schema: compiled.schema });
     },
     events: () => publish.mock.calls.map(([, body]) => decodeEvent(body)),
     async deliver(table: string, delivery: Delivery): Promise<string> {
