@@ -1,7 +1,7 @@
 import type { Random, Sleeper } from './environment.ts';
 
-/** An abort without a reason builds an exception with a stack trace. */
-const WOKEN = 'woken';
+/** The reason with which to cancel a timer. An abort without a reason builds an exception with a stack trace. */
+export const WOKEN = 'woken';
 
 /**
  * Lets callers sleep until something changes. To miss no change between a look and the wait, note `wakes` before the

@@ -11,7 +11,7 @@ import {
   NO_RESPONSE,
   withRetries,
 } from '@tidemark/driver/dynamodb';
-import { asFault, Fault, type Outcome, type Runtime, type Sleeper } from '@tidemark/kernel';
+import { asFault, Fault, type Outcome, type Runtime, type Sleeper, withTimeout } from '@tidemark/kernel';
 import type { Item } from './table.ts';
 
 export interface TableCallsOptions extends Runtime {
@@ -131,19 +131,16 @@ class DeadlinePassed extends Error {
 }
 
 /** Rejects after `ms`, even if the work ignores its signal. */
-async function withinTimeout<T>(sleeper: Sleeper, ms: number, work: (late: AbortSignal) => Promise<T>): Promise<T> {
-  const over = new AbortController();
+async function withinTimeout<T extends object>(
+  sleeper: Sleeper,
+  ms: number,
+  work: (late: AbortSignal) => Promise<T>,
+): Promise<T> {
   const late = new AbortController();
-  const passed = async (): Promise<never> => {
-    await sleeper.sleep(ms, over.signal);
-    late.abort();
-    throw new DeadlinePassed(`no response within ${ms} ms`);
-  };
-  try {
-    return await Promise.race([work(late.signal), passed()]);
-  } finally {
-    over.abort();
-  }
+  const result = await withTimeout(sleeper, ms, work(late.signal));
+  if (result !== null) return result;
+  late.abort();
+  throw new DeadlinePassed(`no response within ${ms} ms`);
 }
 
 /**

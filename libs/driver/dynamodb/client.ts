@@ -4,7 +4,7 @@ import type {
   ServiceInputTypes,
   ServiceOutputTypes,
 } from '@aws-sdk/client-dynamodb';
-import { backoffMs, type BackoffShape, type Random, type Sleeper } from '@tidemark/kernel';
+import { backoffMs, type BackoffShape, type Random, type Sleeper, WOKEN } from '@tidemark/kernel';
 import { withEarlierAttempts, responseKindOf, isPassing } from './errors.ts';
 
 /**
@@ -50,7 +50,7 @@ export interface SendingOptions {
   readonly sending?: (isSent: boolean) => void;
 }
 
-interface Sender {
+export interface Sender {
   send(command: unknown, options: SendingOptions): Promise<unknown>;
 }
 
@@ -70,7 +70,7 @@ export function boundedClient<Client>(client: Client, sleeper: Sleeper, random: 
       try {
         return await repeated(command, either, mayArrive);
       } finally {
-        ended.abort();
+        ended.abort(WOKEN);
       }
     },
   };
