@@ -49,14 +49,11 @@ export async function* changesOf(
   kind: string,
   options: ChangesOptions,
 ): AsyncGenerator<ChangesPage, void, undefined> {
-  const { prefix, limit, waitSecs = WAIT_SECS, signal } = options;
+  const { signal } = options;
   const { clock, sleeper } = service.world;
   for (let { since } = options; ;) {
-    const query = queryOf({ wait: waitSecs, prefix, limit, since });
-    const path = `/v1/streams/${segment(stream)}/changes/${segment(kind)}?${query}`;
     const askedAtMs = clock.monotonic();
-    const request = { method: 'GET', path, signal, waitMs: waitSecs * 1000 } as const;
-    const reading = service.call(request, (answer) => ({ ...pageIn(Members.of(answer.body)), ...warningIn(answer) }));
+    const reading = readChanges(service, stream, kind, { ...options, since: since ?? null });
     const page: ChangesPage | null = await unlessAborted(reading, signal);
     if (page === null) return;
     if (page.next === since) {
@@ -67,6 +64,20 @@ export async function* changesOf(
     yield page;
     since = page.next;
   }
+}
+
+/** Reads one page. Its `next` equals `since` if nothing has changed. */
+export function readChanges(
+  service: Service,
+  stream: string,
+  kind: string,
+  options: ChangesOptions,
+): Promise<ChangesPage> {
+  const { since, prefix, limit, waitSecs = WAIT_SECS, signal } = options;
+  const query = queryOf({ wait: waitSecs, prefix, limit, since });
+  const path = `/v1/streams/${segment(stream)}/changes/${segment(kind)}?${query}`;
+  const request = { method: 'GET', path, signal, waitMs: waitSecs * 1000 } as const;
+  return service.call(request, (answer) => ({ ...pageIn(Members.of(answer.body)), ...warningIn(answer) }));
 }
 
 function pageIn(members: Members): ChangesPage {

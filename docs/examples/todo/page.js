@@ -3,9 +3,12 @@ const list = document.querySelector('#items');
 const status = document.querySelector('#status');
 const template = document.querySelector('#item');
 const rows = new Map();
+let editProblem = null;
 
 /** Shows the items by id. Calls `set(id, field, value)` and `remove(id)` for what the user changes. */
-export function show(items, { unsaved, problem }, { set, remove }) {
+export function show(items, { unsaved, problem }, actions) {
+  const set = reportingFailure(actions.set);
+  const remove = reportingFailure(actions.remove);
   form.onsubmit = (event) => {
     event.preventDefault();
     // The order of the ids is the order of the list.
@@ -23,7 +26,21 @@ export function show(items, { unsaved, problem }, { set, remove }) {
     if (list.children[place] !== row) list.insertBefore(row, list.children[place] ?? null);
     fill(row, item);
   });
-  status.textContent = problem ?? (unsaved === 0 ? 'Everything is saved' : `Waiting for the network: ${unsaved}`);
+  const progress = unsaved === 0 ? 'Everything is saved' : `Waiting for the network: ${unsaved}`;
+  status.textContent = editProblem ?? problem ?? progress;
+}
+
+/** An edit throws if it cannot be kept, as when the storage is full. */
+function reportingFailure(edit) {
+  return (...values) => {
+    editProblem = null;
+    try {
+      edit(...values);
+    } catch (error) {
+      editProblem = `Your last change was not made: ${error.message}`;
+      status.textContent = editProblem;
+    }
+  };
 }
 
 function newRow(id, set, remove) {

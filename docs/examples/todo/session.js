@@ -11,7 +11,7 @@ let kept = null;
 /** The client calls it before each request. `refused`: a service did not take the last one, which may have expired. */
 export async function token({ refused }) {
   if (kept !== null && !refused) return kept;
-  const response = await fetch(`/login/token?${new URLSearchParams({ user })}`);
+  const response = await fetch(`/login/token?${new URLSearchParams({ user })}`, { cache: 'no-cache' });
   // The first error ends the call. After any other the client tries again.
   if (response.status === 401) throw new ServiceError('sign in again', { status: 401, outcome: 'not-done' });
   if (!response.ok) throw new Error(`the login answered ${response.status}`);

@@ -78,14 +78,16 @@ export class KeptOps {
     for (const key of keys) if (idIn(key) === opId) delete this.#state[key];
   }
 
-  /** The waiting ops, and the pushed ones above `foldedThrough`. Forgets the other pushed ones. */
-  pending(stream: Stream, foldedThrough: number): Op[] {
+  /** The waiting ops, and the pushed ones above `foldedThrough`. Forgets the other pushed ones. `kind` limits both. */
+  pending(stream: Stream, foldedThrough: number, kind?: string): Op[] {
+    const isOfKind = (op: Op): boolean => kind === undefined || op.targetKind === kind;
     const pushed = (this.#pushed ??= new Map<string, PushedOp>());
-    const ops = this.waiting(stream);
+    const ops = this.waiting(stream).filter(isOfKind);
     for (const [key, kept] of this.#read<PushedOp>('pushed', stream)) pushed.set(key, kept);
     for (const [key, [op, seq]] of pushed) {
       if (!this.#isOf(key, 'pushed', stream)) continue;
-      if (seq > foldedThrough) ops.push(op);
+      if (!isOfKind(op)) pushed.delete(key);
+      else if (seq > foldedThrough) ops.push(op);
       else {
         pushed.delete(key);
         delete this.#state[key];

@@ -1,13 +1,13 @@
 // The tutorial as it is published: built by Vite, behind nginx with the tutorial's file, with a stream for each user.
 import { once } from 'node:events';
-import { cpSync, readFileSync } from 'node:fs';
+import { cpSync, readFileSync, rmSync, utimesSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { until } from '@tidemark/kernel/testing';
 import { connectFold, connectRelay, type Op, valueOf, writer } from '@tidemark/libs-client/plain';
-import { SECOND_RELEASE, type Service, startGateway } from '@tidemark/tools-services';
+import { LAST_RELEASE, SECOND_RELEASE, type Service, startGateway } from '@tidemark/tools-services';
 import { skipped, type StartedService } from '@tidemark/tools-services/testing';
 import {
   Application,
@@ -16,6 +16,7 @@ import {
   onDemand,
   type Page,
   sharedBrowser,
+  withKilledBrowser,
 } from '../testing/application.ts';
 import { buildRelease, runWithClient } from '../testing/release.ts';
 import { root } from '../testing/root.ts';
@@ -38,10 +39,13 @@ let origin: string;
 const validSecs = new Map<string, number | null>();
 const problems: unknown[] = [];
 
+const inApplication = (file: string) => path.join(application.folder, file);
+
 beforeAll(async () => {
   application = await Application.create();
   cpSync(EXAMPLE, application.folder, { recursive: true });
   await application.run(process.execPath, path.join(await onDemand('vite'), 'vite/bin/vite.js'), 'build');
+  cpSync(inApplication('node_modules/@tidemark/client'), inApplication('dist/client'), { recursive: true });
   await buildServices();
   const settings = {
     TIDEMARK_DATA: path.join(application.folder, 'data'),
@@ -63,6 +67,7 @@ beforeAll(async () => {
     };
     return readFileSync(path.join(EXAMPLE, 'nginx.conf'), 'utf8')
       .replace(/127\.0\.0\.1:(\d+)/g, (_, port: string) => here[port]!)
+      .replace('location /fold/ {', '$& if (-f $$document_root/portal.html) { rewrite ^ /portal.html last; }')
       .replace('/srv/groceries', application.folder);
   });
   if (gateway.kind !== 'absent') origin = gateway.endpoint;
@@ -236,9 +241,10 @@ gatewayTest(
       await add('lea', title);
       await page.waitForSelector(box(title));
     }
+    await page.waitForSelector('text=the list was not stored for offline use');
     await write(page, 'Flour');
     await page.waitForSelector('text=Your last change was not made');
-    await page.evaluate('localStorage.clear()');
+    await page.evaluate('delete localStorage.fill');
     await write(page, 'Flour');
     await isSaved(page);
     expect(await titlesOn(page)).toEqual(['Flour', 'Salt', 'Yeast']);
@@ -290,6 +296,142 @@ gatewayTest(
     }
   },
 );
+
+const titlesInLog = async (user: string) => (await (await clientsOf(user)).relay.pull(`u-${user}`)).ops.map(valueOf);
+
+const READ_BACKUP = `new Promise((resolve) => {
+  indexedDB.open('tidemark.backup').onsuccess = ({ target: { result } }) => {
+    const request = result.transaction('records').objectStore('records').getAll();
+    request.onsuccess = () => resolve(JSON.stringify(request.result));
+    result.close();
+  };
+})`;
+const backupOf = async (page: Page) => String(await page.evaluate(READ_BACKUP));
+const storageOf = async (page: Page) => (await page.evaluate('({ ...localStorage })')) as Record<string, string>;
+const loadClient = (page: Page) => page.evaluate(`import('/client/index.js').then((all) => void (self.client = all))`);
+
+/** Opens the page, goes offline, and resolves when the backup has the new items. */
+async function writeOffline(device: BrowserContext, user: string, titles: readonly string[]): Promise<Page> {
+  const page = await open(device, user);
+  await isSaved(page);
+  await loadClient(page);
+  await device.setOffline(true);
+  for (const title of titles) await write(page, title);
+  await until(async () => (await backupOf(page)).includes(titles.at(-1)!), 20);
+  return page;
+}
+
+gatewayTest('a killed browser keeps its offline edits', async () => {
+  const titles = Array.from({ length: 10 }, (_, nth) => `Item ${nth}`);
+  await withKilledBrowser(inApplication('profile'), async (device) => void (await writeOffline(device, 'kai', titles)));
+  await withKilledBrowser(inApplication('profile'), async (device) => {
+    const page = await open(device, 'kai');
+    await isSaved(page);
+    expect([await titlesOn(page), await titlesInLog('kai')]).toEqual([titles, titles]);
+    expect(await backupOf(page)).toBe('[]');
+  });
+});
+
+gatewayTest('the backup does not bring back an op that a plain writer has dropped', async (browser) => {
+  const device = await browser.newContext();
+  await (await writeOffline(device, 'ida', ['Dropped'])).close();
+  await device.setOffline(false);
+  const other = await leaveInBrowser(device, {});
+  await loadClient(other);
+  await other.evaluate('{ const me = client.writer({ state: localStorage }); me.drop(me.unpushed[0]); }');
+  const page = await open(device, 'ida');
+  await isSaved(page);
+  expect([await titlesInLog('ida'), await backupOf(page)]).toEqual([[], '[]']);
+});
+
+gatewayTest('a sign-out clears both stores and all tabs, and holds if a crash undoes it', async (browser) => {
+  await add('zoe', 'Secret plan');
+  const device = await browser.newContext();
+  const otherTab = await open(device, 'zoe');
+  const page = await writeOffline(device, 'zoe', ['Secret gift']);
+  const before = await storageOf(page);
+  expect(await page.evaluate('client.clearLists({ state: localStorage })')).toMatchObject({ kind: 'unsent' });
+  await page.evaluate('client.clearLists({ state: localStorage, discardUnsent: true })');
+  const bothStores = async (tab: Page) => JSON.stringify(await storageOf(tab)) + (await backupOf(tab));
+  for (const tab of [page, otherTab]) {
+    await tab.waitForSelector('text=You are signed out');
+    expect(await titlesOn(tab)).toEqual([]);
+  }
+  await until(async () => !/Secret|zoe/.test(await bothStores(page)), 20);
+  await device.setOffline(false);
+  await leaveInBrowser(device, before);
+  const next = await open(device, 'max');
+  await isSaved(next);
+  expect(await bothStores(next)).not.toMatch(/Secret|zoe/);
+  expect(await titlesInLog('zoe')).toEqual(['Secret plan']);
+});
+
+gatewayTest('a page warns if IndexedDB fails, and still pushes', async (browser) => {
+  const device = await browser.newContext();
+  const other = await leaveInBrowser(device, {});
+  // This database lacks the object store.
+  await other.evaluate(`new Promise((resolve) => (indexedDB.open('tidemark.backup').onsuccess = () => resolve()))`);
+  const page = await open(device, 'ole');
+  await write(page, 'Tea');
+  await until(async () => (await titlesInLog('ole')).length === 1, 20);
+  await page.waitForSelector('text=a crash may lose unsent edits');
+});
+
+gatewayTest(
+  'a list says that it has not loaded, and recovers from a page that the browser may cache',
+  async (browser) => {
+    await add('pia', 'Tea');
+    const portal = application.write('dist/portal.html', '<p>Welcome');
+    utimesSync(portal, new Date('2020-01-01'), new Date('2020-01-01'));
+    const page = await open(await browser.newContext(), 'pia');
+    await page.waitForSelector('text=The list has not loaded: status 200').finally(() => rmSync(portal));
+    await isSaved(page);
+    expect(await titlesOn(page)).toEqual(['Tea']);
+  },
+);
+
+const RECORD_COUNTS = `self.counts = [];
+new MutationObserver(() => {
+  const count = document.querySelectorAll('li').length;
+  if (count !== (counts.at(-1) ?? 0)) counts.push(count);
+}).observe(document, { childList: true, subtree: true });`;
+
+gatewayTest('a reload does not replay older states, also beside another tab', async (browser) => {
+  const device = await browser.newContext();
+  await device.addInitScript(RECORD_COUNTS);
+  await open(device, 'rob');
+  const page = await open(device, 'rob');
+  for (const title of ['A', 'B', 'C', 'D']) {
+    await add('rob', title);
+    await page.waitForSelector(box(title));
+  }
+  await page.reload();
+  await isSaved(page);
+  await add('rob', 'E');
+  await page.waitForSelector(box('E'));
+  expect(await page.evaluate('counts')).toEqual([4, 5]);
+});
+
+const LAST_RELEASED_WRITER = `
+  import { writer } from './client/plain.js';
+  const me = writer({ stream: 'u-ben' });
+  me.setText('item', 'a', 'title', 'Half of a character: \\ud83d');
+  me.set('item', 'b', 'title', 'Left behind');
+  console.log(JSON.stringify(me.state));`;
+
+gatewayTest('ops that the last release left are pushed, and a refused one is reported once', async (browser) => {
+  const printed = await runWithClient(await buildRelease(LAST_RELEASE), LAST_RELEASED_WRITER);
+  const page = await leaveInBrowser(await browser.newContext(), JSON.parse(printed) as Record<string, string>);
+  const alerts: string[] = [];
+  page.on('dialog', (dialog) => {
+    alerts.push(dialog.message());
+    void dialog.dismiss();
+  });
+  await page.goto(`${origin}/?user=ben`);
+  await isSaved(page);
+  expect(alerts).toEqual([expect.stringContaining('This cannot be saved: Half')]);
+  expect([await titlesOn(page), await titlesInLog('ben')]).toEqual([['Left behind'], ['Left behind']]);
+});
 
 type Clients = Awaited<ReturnType<typeof clientsOf>>;
 

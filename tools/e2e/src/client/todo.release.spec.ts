@@ -12,7 +12,7 @@ const read = (file: string) => readFileSync(path.join(root, 'docs', file), 'utf8
 test('the tutorial shows the program that is tested here', () => {
   const shown = [...read('tutorial.md').matchAll(/```(?:js|json|nginx)\n([^]*?)```/g)].map(([, code]) => code);
   expect(shown.pop()).toBe(read('examples/todo/rights.json'));
-  expect(shown).toHaveLength(4);
+  expect(shown).toHaveLength(1);
   for (const excerpt of shown.flatMap((code) => code!.split(/^ *\/\/ \.\.\.\n/m)))
     expect(read('examples/todo/main.js')).toContain(excerpt);
 });

@@ -125,6 +125,7 @@ test('the example in Python numbers its ops so that none is lost', async () => {
 });
 
 const TYPED = `import { type FoldedDocument, connectFold, connectMeter, connectRelay, writer } from '@tidemark/client';
+import { clearLists, liveList } from '@tidemark/client';
 import { connectRelay as exactly, type Page } from '@tidemark/client/exact';
 const relay = connectRelay({ url: 'http://127.0.0.1:1' });
 const me = writer({ site: 7, state: {} });
@@ -134,6 +135,11 @@ type Item = FoldedDocument<{ title: string }> | null;
 export const item: Promise<Item> = connectFold({ url: 'http://127.0.0.1:1' }).document('s', 'item', 'flour');
 export const exact: Promise<Page> = exactly({ url: 'http://127.0.0.1:1' }).pull('s', 0n);
 export const unsent: Promise<string[]> = connectMeter({ url: 'http://127.0.0.1:1' }).close();
+const list = liveList<{ title: string }>({ relayUrl: '', foldUrl: '', stream: 's', kind: 'item', state: {} });
+export const title: string | undefined = list.getSnapshot().documents.get('flour')?.title;
+export const cleared: Promise<{ kind: 'cleared' | 'unsent' }> = clearLists({ state: {} });
+// @ts-expect-error: a title is a string.
+list.set('flour', 'title', 7);
 // @ts-expect-error: the URL is missing.
 connectRelay({});
 `;
@@ -197,6 +203,12 @@ test('only a page that imports connectConsumer has the code of consume', async (
   const vite = path.join(await onDemand('vite'), 'vite/bin/vite.js');
   expect(await bundled(vite, PAGE)).not.toContain('lease_secs');
   expect(await bundled(vite, PAGE.replaceAll('connectRelay', 'connectConsumer'))).toContain('lease_secs');
+});
+
+test('only a page that imports liveList has its code', async () => {
+  const vite = path.join(await onDemand('vite'), 'vite/bin/vite.js');
+  expect(await bundled(vite, PAGE)).not.toContain('indexedDB');
+  expect(await bundled(vite, PAGE.replaceAll('connectRelay', 'liveList'))).toContain('indexedDB');
 });
 
 browserTest(

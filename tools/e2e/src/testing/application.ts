@@ -1,7 +1,7 @@
 // What an application outside of this repository has: a folder with the packed client, tools of the registry, and a
 // browser.
 import { execFile } from 'node:child_process';
-import { mkdtempSync, readdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readlinkSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import os from 'node:os';
 import path from 'node:path';
@@ -77,11 +77,14 @@ export interface Page {
   screenshot(options: { readonly path: string }): Promise<unknown>;
   close(): Promise<void>;
   on(event: 'pageerror', heard: (what: unknown) => void): void;
+  on(event: 'dialog', heard: (dialog: { message(): string; dismiss(): Promise<void> }) => void): void;
 }
 
 /** The pages of one profile, which share their storage. */
 export interface BrowserContext {
   newPage(): Promise<Page>;
+  addInitScript(script: string): Promise<unknown>;
+  waitForEvent(name: 'close'): Promise<unknown>;
   setOffline(offline: boolean): Promise<void>;
   close(): Promise<void>;
 }
@@ -94,13 +97,39 @@ export interface Browser {
 
 const FLAGS = ['--disable-quic', '--disable-background-networking', '--disable-component-update', '--disable-sync'];
 
-async function openBrowser(): Promise<Browser> {
+async function loadChromium() {
   const executablePath = await chromiumProgram(process.env);
   const modules = await onDemand('playwright-core');
   const { chromium } = createRequire(path.join(modules, 'any.js'))('playwright-core') as {
-    readonly chromium: { launch(options: object): Promise<Browser> };
+    readonly chromium: {
+      launch(options: object): Promise<Browser>;
+      launchPersistentContext(folder: string, options: object): Promise<BrowserContext>;
+    };
   };
-  return chromium.launch({ executablePath, chromiumSandbox: process.getuid?.() !== 0, args: FLAGS });
+  return { chromium, options: { executablePath, chromiumSandbox: process.getuid?.() !== 0, args: FLAGS } };
+}
+
+async function openBrowser(): Promise<Browser> {
+  const { chromium, options } = await loadChromium();
+  return chromium.launch(options);
+}
+
+/** Runs work in a browser whose profile is in the folder, and then ends all of its processes with SIGKILL. */
+export async function withKilledBrowser(
+  folder: string,
+  work: (device: BrowserContext) => Promise<void>,
+): Promise<void> {
+  const { chromium, options } = await loadChromium();
+  const device = await chromium.launchPersistentContext(folder, options);
+  // The lock points to HOST-PID, and that process leads its group.
+  const pid = Number(readlinkSync(path.join(folder, 'SingletonLock')).split('-').at(-1));
+  try {
+    await work(device);
+  } finally {
+    const closed = device.waitForEvent('close');
+    process.kill(-pid, 'SIGKILL');
+    await closed;
+  }
 }
 
 /** Declares a test in a real browser. Where none can be had it prints why it is skipped; where CI is set it fails. */
