@@ -1,15 +1,9 @@
 import { highest } from '@tidemark/kernel';
-import type { World } from '../../world.ts';
+import { browser, type World } from '../../world.ts';
 import { saved, type State } from '../kept-ops.ts';
 import type { Op } from '../op.ts';
 import { BackupStore, type IndexedDb, type OpRecord, type SignOutRecord } from './backup-store.ts';
 
-interface Browser extends Partial<EventTarget> {
-  readonly indexedDB?: IndexedDb;
-  readonly localStorage?: unknown;
-}
-
-const browser = globalThis as Browser;
 const KEY_TYPES = ['session', 'op', 'pushed', 'list', 'lamport', 'ahead', 'written', 'skew'];
 /** A tab gets no `storage` event for its own writes, so its lists notify each other. */
 const watchers = new Set<() => void>();
@@ -152,7 +146,7 @@ export class OfflineState {
 /** Only `localStorage` gets a backup, because any other state may be meant to end with the page. */
 function indexedDbFor(state: State): IndexedDb | null {
   try {
-    return browser.indexedDB && state === browser.localStorage ? browser.indexedDB : null;
+    return browser.indexedDB && state === browser.localStorage ? (browser.indexedDB as IndexedDb) : null;
   } catch {
     // The browser denies this page its storage, so the state is not `localStorage`.
     return null;
