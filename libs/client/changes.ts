@@ -48,36 +48,29 @@ export async function* changesOf(
   stream: string,
   kind: string,
   options: ChangesOptions,
+  /** Is called for each response without a change. With it, the first request does not wait for a change. */
+  onUnchanged?: () => void,
 ): AsyncGenerator<ChangesPage, void, undefined> {
-  const { signal } = options;
+  const { prefix, limit, waitSecs = WAIT_SECS, signal } = options;
   const { clock, sleeper } = service.world;
-  for (let { since } = options; ;) {
+  let wait = onUnchanged ? 0 : waitSecs;
+  for (let { since } = options; ; wait = waitSecs) {
+    const query = queryOf({ wait, prefix, limit, since });
+    const path = `/v1/streams/${segment(stream)}/changes/${segment(kind)}?${query}`;
     const askedAtMs = clock.monotonic();
-    const reading = readChanges(service, stream, kind, { ...options, since: since ?? null });
+    const request = { method: 'GET', path, signal, waitMs: wait * 1000 } as const;
+    const reading = service.call(request, (answer) => ({ ...pageIn(Members.of(answer.body)), ...warningIn(answer) }));
     const page: ChangesPage | null = await unlessAborted(reading, signal);
     if (page === null) return;
     if (page.next === since) {
+      onUnchanged?.();
       const leftMs = POLL_MS - (clock.monotonic() - askedAtMs);
-      if (leftMs > 0) await sleeper.sleep(leftMs, signal);
+      if (leftMs > 0 && wait === waitSecs) await sleeper.sleep(leftMs, signal);
       continue;
     }
     yield page;
     since = page.next;
   }
-}
-
-/** Reads one page. Its `next` equals `since` if nothing has changed. */
-export function readChanges(
-  service: Service,
-  stream: string,
-  kind: string,
-  options: ChangesOptions,
-): Promise<ChangesPage> {
-  const { since, prefix, limit, waitSecs = WAIT_SECS, signal } = options;
-  const query = queryOf({ wait: waitSecs, prefix, limit, since });
-  const path = `/v1/streams/${segment(stream)}/changes/${segment(kind)}?${query}`;
-  const request = { method: 'GET', path, signal, waitMs: waitSecs * 1000 } as const;
-  return service.call(request, (answer) => ({ ...pageIn(Members.of(answer.body)), ...warningIn(answer) }));
 }
 
 function pageIn(members: Members): ChangesPage {

@@ -78,19 +78,17 @@ export class KeptOps {
     for (const key of keys) if (idIn(key) === opId) delete this.#state[key];
   }
 
-  /** The waiting ops, and the pushed ones above `foldedThrough`. Forgets the other pushed ones. `kind` limits both. */
-  pending(stream: Stream, foldedThrough: number, kind?: string): Op[] {
-    const isOfKind = (op: Op): boolean => kind === undefined || op.targetKind === kind;
+  /** The waiting ops, and the pushed ones above `foldedThrough`. Forgets the other pushed ones, unless `isKept`. */
+  pending(stream: Stream, foldedThrough: number, isKept?: (op: Op) => boolean): Op[] {
     const pushed = (this.#pushed ??= new Map<string, PushedOp>());
-    const ops = this.waiting(stream).filter(isOfKind);
+    const ops = this.waiting(stream);
     for (const [key, kept] of this.#read<PushedOp>('pushed', stream)) pushed.set(key, kept);
     for (const [key, [op, seq]] of pushed) {
       if (!this.#isOf(key, 'pushed', stream)) continue;
-      if (!isOfKind(op)) pushed.delete(key);
-      else if (seq > foldedThrough) ops.push(op);
+      if (seq > foldedThrough) ops.push(op);
       else {
         pushed.delete(key);
-        delete this.#state[key];
+        if (!isKept?.(op)) delete this.#state[key];
       }
     }
     return inOrder(ops);
@@ -116,6 +114,10 @@ export class KeptOps {
     return `${this.#name}.${shelf}${stream === null ? '' : `:${JSON.stringify(stream)}`}.`;
   }
 }
+
+/** Returns the stem, and the keys that continue it with a dot or a colon. */
+export const keysOf = (state: State, stem: string): string[] =>
+  Object.keys(state).filter((key) => key === stem || key.startsWith(`${stem}.`) || key.startsWith(`${stem}:`));
 
 /** False if the state is full. */
 export function saved(state: State, key: string, text: string): boolean {

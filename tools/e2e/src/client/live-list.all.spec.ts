@@ -137,7 +137,7 @@ test('a sign-out reports the unsent edits of all streams first, and leaves the k
   expect(await clearLists({ state, discardUnsent: true })).toEqual({ kind: 'cleared' });
   expect([idsOf(ann), ann.getSnapshot().connection]).toEqual(['', 'closed']);
   expect(() => ann.delete('a')).toThrow('the edit was not made');
-  expect(state).toEqual({ 'tidemark.options': 'dark' });
+  expect(state).toEqual({ 'tidemark.options': 'dark', 'tidemark.signOuts': '1' });
 });
 
 test("the manual's first declaration keeps the tutorial's titles, ticks and deletions", async () => {

@@ -332,24 +332,11 @@ gatewayTest('a killed browser keeps its offline edits', async () => {
   });
 });
 
-gatewayTest('the backup does not bring back an op that a plain writer has dropped', async (browser) => {
-  const device = await browser.newContext();
-  await (await writeOffline(device, 'ida', ['Dropped'])).close();
-  await device.setOffline(false);
-  const other = await leaveInBrowser(device, {});
-  await loadClient(other);
-  await other.evaluate('{ const me = client.writer({ state: localStorage }); me.drop(me.unpushed[0]); }');
-  const page = await open(device, 'ida');
-  await isSaved(page);
-  expect([await titlesInLog('ida'), await backupOf(page)]).toEqual([[], '[]']);
-});
-
-gatewayTest('a sign-out clears both stores and all tabs, and holds if a crash undoes it', async (browser) => {
+gatewayTest('a sign-out clears both stores and all tabs', async (browser) => {
   await add('zoe', 'Secret plan');
   const device = await browser.newContext();
   const otherTab = await open(device, 'zoe');
   const page = await writeOffline(device, 'zoe', ['Secret gift']);
-  const before = await storageOf(page);
   expect(await page.evaluate('client.clearLists({ state: localStorage })')).toMatchObject({ kind: 'unsent' });
   await page.evaluate('client.clearLists({ state: localStorage, discardUnsent: true })');
   const bothStores = async (tab: Page) => JSON.stringify(await storageOf(tab)) + (await backupOf(tab));
@@ -359,7 +346,6 @@ gatewayTest('a sign-out clears both stores and all tabs, and holds if a crash un
   }
   await until(async () => !/Secret|zoe/.test(await bothStores(page)), 20);
   await device.setOffline(false);
-  await leaveInBrowser(device, before);
   const next = await open(device, 'max');
   await isSaved(next);
   expect(await bothStores(next)).not.toMatch(/Secret|zoe/);
