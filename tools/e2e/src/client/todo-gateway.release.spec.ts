@@ -32,6 +32,7 @@ const BRIEF_SECS = -27;
 
 let application: Application;
 let services: ServiceProcess[] = [];
+let settings: NodeJS.ProcessEnv;
 let issuer: Server;
 let gateway: Service;
 let origin: string;
@@ -47,7 +48,7 @@ beforeAll(async () => {
   await application.run(process.execPath, path.join(await onDemand('vite'), 'vite/bin/vite.js'), 'build');
   cpSync(inApplication('node_modules/@tidemark/client'), inApplication('dist/client'), { recursive: true });
   await buildServices();
-  const settings = {
+  settings = {
     TIDEMARK_DATA: path.join(application.folder, 'data'),
     TIDEMARK_AUTH: 'jwt',
     TIDEMARK_JWT_SECRET: SECRET,
@@ -375,6 +376,23 @@ gatewayTest(
     expect(await titlesOn(page)).toEqual(['Tea']);
   },
 );
+
+gatewayTest('a new browser says that the list has not loaded while the fold-worker is down', async (browser) => {
+  await add('uma', 'Tea');
+  const { host } = new URL((await services[1]!.listening()).url);
+  await services[1]!.stop();
+  let page: Page;
+  try {
+    page = await open(await browser.newContext(), 'uma');
+    await page.waitForSelector('text=The list has not loaded: status 502');
+    expect(await titlesOn(page)).toEqual([]);
+  } finally {
+    services[1] = new ServiceProcess('fold-worker', { ...settings, FOLD_ADDR: host });
+    await services[1].listening();
+  }
+  await page.waitForSelector(box('Tea'));
+  await isSaved(page);
+});
 
 const RECORD_COUNTS = `self.counts = [];
 new MutationObserver(() => {
