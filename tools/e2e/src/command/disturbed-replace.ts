@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { createServer, request as forward } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
+import { withoutProgress } from '../testing/deployment.ts';
 import { csvOf, type VendorSite } from './vendor-site.ts';
 
 /** Has three batches, each of which widens the span of the file. */
@@ -71,7 +72,7 @@ export async function runDisturbed(site: VendorSite, table: string, { pattern, n
     await expectUnbillable(site, table);
     await site.succeed(line);
     expect(await site.sum(table)).toBe('3000,3000');
-    return { code, signal, stderr: stderr.replace(`tidemark ${line}`, 'THE COMMAND') };
+    return { code, signal, stderr: withoutProgress(stderr).replace(`tidemark ${line}`, 'THE COMMAND') };
   } finally {
     gateway.close().closeAllConnections();
   }

@@ -1,6 +1,7 @@
 import { mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import path from 'node:path';
+import { withoutProgress } from '../testing/deployment.ts';
 import { onDemand } from '../testing/application.ts';
 import { Fixture } from '../testing/fixture.ts';
 import { type Ended, Launcher, type ServiceName, TIDEMARK } from '../testing/launcher.ts';
@@ -50,7 +51,7 @@ export class ExportSite extends Fixture {
     const ended = await this.begin(line, ...more).ended;
     if (ended.code !== 0) throw new Error(`${line} ended with ${ended.code}: ${ended.stderr}`);
     // A slow machine prints progress.
-    return { ...ended, stderr: ended.stderr.replace(/^.* \(\d+ s\)\n/gm, '') };
+    return { ...ended, stderr: withoutProgress(ended.stderr) };
   }
 
   async fails(message: RegExp, line: string, ...more: string[]): Promise<number | null> {

@@ -19,6 +19,9 @@ export const untilPasses = <T>(check: () => Promise<T>): Promise<T> => eventuall
 
 export const untilReady = ({ url }: Replica): Promise<unknown> => untilPasses(() => ask(`${url}/readyz`));
 
+/** Removes the lines of progress, which a command prints only if the machine is slow. */
+export const withoutProgress = (stderr: string): string => stderr.replace(/^.* \(\d+ s\)\n/gm, '');
+
 /** Puts the stores of a backup back, and returns the arguments of `tidemark restore`. */
 export type PutBack = (keepsViews: boolean) => Promise<string[]>;
 
@@ -103,7 +106,8 @@ export class Deployment extends Fixture {
         process.execPath,
         ['tidemark.mjs', ...args],
         { env, cwd: this.folder, timeout: PATIENCE_MS },
-        (error, stdout, stderr) => resolve({ code: error === null ? 0 : Number(error.code ?? -1), stdout, stderr }),
+        (error, stdout, stderr) =>
+          resolve({ code: error === null ? 0 : Number(error.code ?? -1), stdout, stderr: withoutProgress(stderr) }),
       ),
     );
   }
