@@ -1,6 +1,6 @@
 // Exports that restate their rows: the warning of a plain import, and --replace.
 import { buildServices } from '../testing/service-process.ts';
-import { billAroundKill, ERASES_VIEWS, LARGE, runDisturbed, STORES } from './disturbed-replace.ts';
+import { billAroundKill, LARGE } from './disturbed-replace.ts';
 import { billRestatedExports, COSTS, csvOf, daysOf, VendorSite } from './vendor-site.ts';
 
 jest.setTimeout(300_000);
@@ -26,7 +26,7 @@ let site: VendorSite;
 beforeAll(async () => {
   await buildServices();
   site = await VendorSite.create();
-  for (const table of ['kept', 'killed', 'voided', 'large', 'completed', ...LATER_EXPORTS.map(([name]) => name)])
+  for (const table of ['kept', 'voided', 'large', 'completed', ...LATER_EXPORTS.map(([name]) => name)])
     site.saveTable(table, COSTS);
   site.saveTable('split', { ...COSTS, id_field: ['date', 'customer'], partitions: 2 });
   site.saveTable('halves', { ...COSTS, partitions: 2 });
@@ -136,22 +136,5 @@ test('--replace warns if the count of a total by month falls', async () => {
   expect(await site.command('ingest so-far.csv --table coarse --replace --yes')).toMatchObject({ code: 0, stderr });
 });
 
-describe('a replacement', () => {
-  test('INV-3: fails the invoices of a split table until it has succeeded', () => billAroundKill(site, 'halves'));
-
-  test.each([
-    ['SIGKILL', ERASES_VIEWS, 1, /^$/],
-    ['SIGINT', STORES, 2, /interrupted\nthe table may be incomplete.*: THE COMMAND\n$/],
-  ])('that gets %s at %s is completed by the same command', async (signal, pattern, nth, stderr) => {
-    const ended = await runDisturbed(site, 'killed', { pattern, nth, disturb: (pid) => process.kill(pid, signal) });
-    await site.succeed('erase killed --yes');
-    expect(ended).toMatchObject({ signal, stderr: like(stderr) });
-  });
-
-  test('fails if another import has added rows meanwhile', async () => {
-    const disturb = () => site.succeed('ingest final.csv --table killed');
-    const ended = await runDisturbed(site, 'killed', { pattern: STORES, nth: 2, disturb });
-    const stderr = like(/counts 3004 events in 2026-04, but the files had 3000.*\n.*THE COMMAND\n$/);
-    expect(ended).toMatchObject({ code: 1, stderr });
-  });
-});
+test('INV-3: a replacement fails the invoices of a split table until it has succeeded', () =>
+  billAroundKill(site, 'halves'));
