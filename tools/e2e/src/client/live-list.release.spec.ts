@@ -56,11 +56,21 @@ test('the list of an unknown total has a warning, also on a later visit, until t
   expect(await whenOnline(first)).toMatchObject(warned);
   first.close();
   const later = open('0.costs', 'spend', state);
+  expect(later.getSnapshot()).toMatchObject(warned);
   expect(await whenOnline(later)).toMatchObject(warned);
   site.saveTable('costs', { ...COSTS, revision: 2, totals: { ...COSTS.totals, spend: { by: ['customer'] } } });
   await shows(later, 'acme');
   expect(later.getSnapshot().warning).toBeNull();
   expect(await whenOnline(open('ann.groceries', 'item'))).toMatchObject({ isLoaded: true, warning: null });
+});
+
+test('the warning of an unknown kind ends with its first document', async () => {
+  await site.start();
+  const notes = open('0.costs', 'note');
+  expect((await whenOnline(notes)).warning).toContain('no total or kind "note"');
+  open('0.costs', 'note').set('a', 'text', 'Checked');
+  await shows(notes, 'a');
+  expect(notes.getSnapshot().warning).toBeNull();
 });
 
 test('a restore removes the lost edits from the devices, and keeps the unsent ones', async () => {
