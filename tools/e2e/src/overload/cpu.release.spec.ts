@@ -7,6 +7,8 @@ import { REFUSED, Senders } from './senders.ts';
 import { TABLE, TENANTS, buildUnderTest } from './tenants.ts';
 
 const TEN = TENANTS.slice(0, 10);
+/** Longer than the 15 seconds that ingest lets a post wait, so that a sender sees whether it is refused. */
+const BURST_TIMEOUT_MS = 30_000;
 
 beforeAll(buildServices, 60_000);
 
@@ -50,7 +52,7 @@ test.each([300, 250])(
   'OPS-4: ingest refuses none of 500 posts of %i records on new connections',
   async (records) => {
     await using site = await deployIngest();
-    using senders = new Senders(site, TEN, records);
+    using senders = new Senders(site, TEN, records, BURST_TIMEOUT_MS);
     for (let nth = 0; nth < 500; nth++) void senders.send();
     await untilPasses(async () => expect(senders.accepted).toBe(senders.sent.length));
     expect([...senders.failures]).toEqual([]);
