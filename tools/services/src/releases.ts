@@ -17,8 +17,10 @@ export const FIFTH_RELEASE = 'd4874e7c';
 export const SIXTH_RELEASE = 'e71836ff';
 /** Version 0.6.0. It has no summaries or `ingest --replace`, and its imports rewrite fewer amounts and dates. */
 export const SEVENTH_RELEASE = 'a2b392e1';
-/** Version 0.7.0: the only release that may run beside this build, and that a deployment may roll back to. */
-export const LAST_RELEASE = 'e9586abe';
+/** Version 0.7.0. It has no live lists, and its invoices do not notice an unfinished `ingest --replace`. */
+export const EIGHTH_RELEASE = 'e9586abe';
+/** Version 0.8.0: the only release that may run beside this build, and that a deployment may roll back to. */
+export const LAST_RELEASE = 'b3e58050';
 /** The commits whose data and clients this build must work with, oldest first. */
 export const RELEASES = [
   FIRST_RELEASE,
@@ -28,6 +30,7 @@ export const RELEASES = [
   FIFTH_RELEASE,
   SIXTH_RELEASE,
   SEVENTH_RELEASE,
+  EIGHTH_RELEASE,
   LAST_RELEASE,
 ] as const;
 export type Release = (typeof RELEASES)[number];

@@ -5,6 +5,7 @@ import { FILLING, SEALED } from '@tidemark/op-store';
 import { anOp, someOps } from '@tidemark/op-store/testing';
 import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
 import {
+  EIGHTH_RELEASE,
   FIFTH_RELEASE,
   FIRST_RELEASE,
   FOURTH_RELEASE,
@@ -144,10 +145,22 @@ bothTest(
 );
 
 describe('relays', () => {
-  const builds = { current, last: '', seventh: '', sixth: '', fifth: '', fourth: '', third: '', second: '', first: '' };
+  const builds = {
+    current,
+    last: '',
+    eighth: '',
+    seventh: '',
+    sixth: '',
+    fifth: '',
+    fourth: '',
+    third: '',
+    second: '',
+    first: '',
+  };
   beforeAll(async () => {
     await buildServices();
     [builds.last, builds.first] = [await buildRelease(LAST_RELEASE), await buildRelease(FIRST_RELEASE)];
+    builds.eighth = await buildRelease(EIGHTH_RELEASE);
     builds.seventh = await buildRelease(SEVENTH_RELEASE);
     builds.sixth = await buildRelease(SIXTH_RELEASE);
     builds.fifth = await buildRelease(FIFTH_RELEASE);

@@ -1,4 +1,5 @@
 import {
+  EIGHTH_RELEASE,
   FIFTH_RELEASE,
   FOURTH_RELEASE,
   LAST_RELEASE,
@@ -34,6 +35,7 @@ describe.each([
   [FIFTH_RELEASE, 'sqlite'],
   [SIXTH_RELEASE, 'sqlite'],
   [SEVENTH_RELEASE, 'sqlite'],
+  [EIGHTH_RELEASE, 'sqlite'],
   [LAST_RELEASE, 'sqlite'],
   [LAST_RELEASE, 'postgres'],
   [LAST_RELEASE, 'dynamodb'],

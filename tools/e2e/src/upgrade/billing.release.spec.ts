@@ -1,5 +1,12 @@
 /** Variations of the case in last-release.all.spec.ts: every store, mixed versions, a rollback and a backup. */
-import { FIFTH_RELEASE, FOURTH_RELEASE, LAST_RELEASE, SEVENTH_RELEASE, SIXTH_RELEASE } from '@tidemark/tools-services';
+import {
+  EIGHTH_RELEASE,
+  FIFTH_RELEASE,
+  FOURTH_RELEASE,
+  LAST_RELEASE,
+  SEVENTH_RELEASE,
+  SIXTH_RELEASE,
+} from '@tidemark/tools-services';
 import { STORES } from '../model/model.ts';
 import { CallsSite } from '../partitions/job.ts';
 import { SERVICES } from '../testing/fixture.ts';
@@ -27,7 +34,7 @@ describe.each(STORES)('a split table with totals and an export on %s', (store) =
     await table.handOverTo(released);
   });
 
-  test.each([FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE, SEVENTH_RELEASE] as const)(
+  test.each([FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE, SEVENTH_RELEASE, EIGHTH_RELEASE] as const)(
     'OPS-5: continues after an upgrade from %s with a stop',
     async (release) => {
       await using site = await CallsSite.on(store, servers, await buildRelease(release));
@@ -72,7 +79,7 @@ test('INV-3: the last release continues a folder of invoices that this build beg
   await takeTurnsOnInvoices(site, released);
 });
 
-test.each([SIXTH_RELEASE, SEVENTH_RELEASE] as const)(
+test.each([SIXTH_RELEASE, SEVENTH_RELEASE, EIGHTH_RELEASE] as const)(
   'INV-3: the invoices of %s continue, and what they accepted stays accepted',
   async (release) => {
     await using site = await CallsSite.on('sqlite', undefined, await buildRelease(release));

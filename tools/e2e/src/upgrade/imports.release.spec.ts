@@ -1,6 +1,6 @@
-import { SEVENTH_RELEASE } from '@tidemark/tools-services';
+import { EIGHTH_RELEASE, SEVENTH_RELEASE } from '@tidemark/tools-services';
 import { testImportsOf } from './imports.ts';
 
 jest.setTimeout(300_000);
 
-describe(`release ${SEVENTH_RELEASE}`, () => testImportsOf(SEVENTH_RELEASE));
+describe.each([SEVENTH_RELEASE, EIGHTH_RELEASE] as const)('release %s', (release) => testImportsOf(release));

@@ -4,6 +4,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
 import {
+  EIGHTH_RELEASE,
   FIFTH_RELEASE,
   FOURTH_RELEASE,
   LAST_RELEASE,
@@ -86,7 +87,15 @@ function withTotals(): NodeJS.ProcessEnv {
   return { TIDEMARK_TABLES_DIR };
 }
 
-test.each([THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE, SEVENTH_RELEASE, LAST_RELEASE] as const)(
+test.each([
+  THIRD_RELEASE,
+  FOURTH_RELEASE,
+  FIFTH_RELEASE,
+  SIXTH_RELEASE,
+  SEVENTH_RELEASE,
+  EIGHTH_RELEASE,
+  LAST_RELEASE,
+] as const)(
   'TOT-4: the last release and this build both continue the totals that %s began',
   async (release) => {
     const env = withTotals();
