@@ -7,7 +7,7 @@ import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { json } from 'node:stream/consumers';
 import { until } from '@tidemark/kernel/testing';
-import { LAST_RELEASE } from '@tidemark/tools-services';
+import { EIGHTH_RELEASE, LAST_RELEASE } from '@tidemark/tools-services';
 import { onDemand } from '../testing/application.ts';
 import { Deployment, untilPasses } from '../testing/deployment.ts';
 import { freePorts } from '../testing/launcher.ts';
@@ -119,7 +119,7 @@ test("SND-2: Shopify's test header is forwarded, and a test event is a duplicate
   };
   const deliver = (id: string) =>
     site.post<object>('ingest', '/v1/in/0/in', { body: {}, headers: { ...headers, 'X-Shopify-Webhook-Id': id } });
-  const released = await buildRelease(LAST_RELEASE);
+  const released = await buildRelease(EIGHTH_RELEASE);
   await site.start(['relay']);
   await site.switchTo(released, ['ingest']);
   await deliver('old');

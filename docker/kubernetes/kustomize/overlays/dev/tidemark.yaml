@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: all
-    app.kubernetes.io/version: 0.8.0
+    app.kubernetes.io/version: 0.9.0-dev
 spec:
   podSelector:
     matchLabels:
@@ -57,7 +57,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: all
-    app.kubernetes.io/version: 0.8.0
+    app.kubernetes.io/version: 0.9.0-dev
 automountServiceAccountToken: false
 ---
 apiVersion: v1
@@ -68,7 +68,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: all
-    app.kubernetes.io/version: 0.8.0
+    app.kubernetes.io/version: 0.9.0-dev
 spec:
   accessModes:
     - ReadWriteOnce
@@ -84,7 +84,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: relay
-    app.kubernetes.io/version: 0.8.0
+    app.kubernetes.io/version: 0.9.0-dev
 spec:
   selector:
     app.kubernetes.io/name: tidemark
@@ -104,7 +104,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: ingest
-    app.kubernetes.io/version: 0.8.0
+    app.kubernetes.io/version: 0.9.0-dev
 spec:
   selector:
     app.kubernetes.io/name: tidemark
@@ -124,7 +124,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: fold-worker
-    app.kubernetes.io/version: 0.8.0
+    app.kubernetes.io/version: 0.9.0-dev
 spec:
   selector:
     app.kubernetes.io/name: tidemark
@@ -144,7 +144,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: all
-    app.kubernetes.io/version: 0.8.0
+    app.kubernetes.io/version: 0.9.0-dev
 spec:
   replicas: 1
   strategy:
@@ -175,7 +175,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: relay
-          image: tidemark-relay:0.8.0
+          image: tidemark-relay:0.9.0-dev
           imagePullPolicy: IfNotPresent
           env:
             - name: RELAY_ADDR
@@ -230,7 +230,7 @@ spec:
             - mountPath: /data
               name: data
         - name: ingest
-          image: tidemark-ingest:0.8.0
+          image: tidemark-ingest:0.9.0-dev
           imagePullPolicy: IfNotPresent
           env:
             - name: INGEST_ADDR
@@ -285,7 +285,7 @@ spec:
             - mountPath: /data
               name: data
         - name: fold-worker
-          image: tidemark-fold-worker:0.8.0
+          image: tidemark-fold-worker:0.9.0-dev
           imagePullPolicy: IfNotPresent
           env:
             - name: FOLD_ADDR
