@@ -27,7 +27,7 @@ export const RELEASE_LIST = [
   'long/storage',
   'clusters',
   'outage',
-  'dynamodb-local',
+  'english-postgres',
   'installs',
   'compose/dynamodb',
   'every-release/short',
@@ -58,7 +58,7 @@ const SLOW_SPECS = /\/crash\.long\./;
 const ON_EVERY_NATS = /\/broker\/jetstream\/|\/queue\/(nats|lost-queue)|\/whole-way\./;
 /** The conformance cases of all ports, and the tests of SQL that differs between versions. */
 const ON_EVERY_POSTGRES = /\/postgres\/(conformance|copies|connection|plans)\.|\/lifetime-stores\.all|\/views\/scan\./;
-const DATABASE_CONFORMANCE = /\/(dynamodb|dynamodb-streams|postgres)\/conformance\./;
+const POSTGRES_CONFORMANCE = /\/postgres\/conformance\./;
 const SIMULATOR_CASES = { fold: FOLD_CASES, lifetime: LIFETIME_CASES, exploration: randomCases };
 const PUBLISHED_BENCHMARKS = [['whole-path'], ['peers'], ['queries'], ['dynamodb-costs'], ['scale', 'partitions']];
 
@@ -85,9 +85,9 @@ export const PARTS: Readonly<Record<string, Part>> = {
     steps: growthSteps,
   },
   postgres: { about: 'the conformance cases on the oldest and the newest Postgres', steps: postgresSteps },
-  'dynamodb-local': {
-    about: 'the conformance cases on DynamoDB Local and a Postgres that sorts as English; needs root',
-    steps: (specs) => [{ name: '', command: script('test-dynamodb-local', ...ofGate(specs, DATABASE_CONFORMANCE)) }],
+  'english-postgres': {
+    about: 'the conformance cases on a Postgres that sorts text as English',
+    steps: (specs) => [{ name: '', command: script('test-english-postgres', ...ofGate(specs, POSTGRES_CONFORMANCE)) }],
   },
   nats: { about: 'the services, with lost and older disks, on the oldest and the newest NATS', steps: natsSteps },
   clusters: specPart('three NATS servers that are killed in turn', RELEASE_SPECS.clusters),
