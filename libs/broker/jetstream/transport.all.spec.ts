@@ -93,3 +93,24 @@ describe('a host that stops reading', () => {
     MS_MAX,
   );
 });
+
+describe.each([
+  { altNames: 'IP:127.0.0.1', accepted: ['127.0.0.1'] },
+  { altNames: 'DNS:localhost', accepted: ['127.0.0.1', 'localhost'] },
+  { altNames: 'DNS:nats.test,IP:127.0.0.2', accepted: [] as string[] },
+])('a certificate for $altNames', ({ altNames, accepted }) => {
+  const natsTest = serverTests('nats', async () => {
+    const { root, server } = await makeCertificates(process.env, altNames);
+    for (const [name, text] of Object.entries({ root, ...server })) await writeFile(file(`named-${name}`), text);
+    const keys = `cert_file: "${file('named-certificate')}", key_file: "${file('named-key')}"`;
+    return { natsConfiguration: `tls { ${keys}, timeout: 300 }` };
+  });
+
+  for (const host of ['127.0.0.1', 'localhost'])
+    natsTest(`is ${accepted.includes(host) ? 'accepted' : 'refused'} at tls://${host}`, async ({ endpoint }) => {
+      spec = new SpecBroker(`tls://${host}:${new URL(endpoint).port}`, { tls: { caFile: file('named-root') } });
+      const pinged = spec.open().then((broker) => broker.ping());
+      if (accepted.includes(host)) await expect(pinged).resolves.toBeUndefined();
+      else await expect(pinged).rejects.toThrow("does not match certificate's altnames");
+    });
+});

@@ -5,7 +5,7 @@ import { ServerAbsent } from './absent.ts';
 import type { ServerCertificate } from './postgres.ts';
 import { onPath, run } from './programs.ts';
 
-/** A root that nobody trusts by itself, and a certificate by it for `localhost` and 127.0.0.1. */
+/** A root that nobody trusts by itself, and a certificate by it, by default for `localhost` and 127.0.0.1. */
 export interface Certificates {
   /** PEM. */
   readonly root: string;
@@ -14,7 +14,10 @@ export interface Certificates {
 
 const KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes'];
 
-export async function makeCertificates(env: NodeJS.ProcessEnv = process.env): Promise<Certificates> {
+export async function makeCertificates(
+  env: NodeJS.ProcessEnv = process.env,
+  altNames = 'DNS:localhost,IP:127.0.0.1',
+): Promise<Certificates> {
   if (!(await onPath('openssl', env))) throw new ServerAbsent('openssl is not on PATH');
   const cwd = await mkdtemp(path.join(tmpdir(), 'tidemark-certificates-'));
   try {
@@ -32,8 +35,8 @@ export async function makeCertificates(env: NodeJS.ProcessEnv = process.env): Pr
       '-subj',
       '/CN=tests',
     );
-    await openssl('req', ...KEY, '-keyout', 'server.key', '-out', 'server.csr', '-subj', '/CN=localhost');
-    await writeFile(path.join(cwd, 'names'), 'subjectAltName=DNS:localhost,IP:127.0.0.1');
+    await openssl('req', ...KEY, '-keyout', 'server.key', '-out', 'server.csr', '-subj', '/CN=server');
+    await writeFile(path.join(cwd, 'names'), `subjectAltName=${altNames}`);
     const root = ['-CA', 'root.pem', '-CAkey', 'root.key', '-CAcreateserial', '-days', '2', '-extfile', 'names'];
     await openssl('x509', '-req', '-in', 'server.csr', ...root, '-out', 'server.pem');
     const text = (name: string) => readFile(path.join(cwd, name), 'utf8');
