@@ -1,6 +1,7 @@
 /** What all clients of the AWS SDK share: the way through a proxy, and credentials that come in time or not at all. */
 import https from 'node:https';
 import { type Sleeper, withTimeout } from '@tidemark/kernel';
+import { sharedLookup } from './lookup.ts';
 
 export interface AwsCredentials {
   readonly accessKeyId: string;
@@ -32,7 +33,7 @@ export const HANGING_MAX = 16;
  */
 export function agentSettings(options: https.AgentOptions = {}) {
   const { proxyEnv } = https.globalAgent.options;
-  const agent = { ...options, ...(proxyEnv && { proxyEnv }) };
+  const agent = { ...options, lookup: sharedLookup, ...(proxyEnv && { proxyEnv }) };
   return { httpAgent: agent, httpsAgent: agent };
 }
 

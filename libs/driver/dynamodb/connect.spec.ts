@@ -3,6 +3,7 @@ import type { AddressInfo } from 'node:net';
 import { DynamoDBClient, GetItemCommand, PutItemCommand } from '@aws-sdk/client-dynamodb';
 import { ManualTime, SeededRandom, until } from '@tidemark/kernel/testing';
 import { Surroundings } from '../testing/aws/index.ts';
+import { sharedLookup } from '../lookup.ts';
 import type { DynamoClient, SendingOptions } from './client.ts';
 import { clientSettings, connect, openWith, placeSettings } from './connect.ts';
 import { mapWriteError } from './errors.ts';
@@ -19,7 +20,7 @@ test('DDP-6: of a place only what is given is set, so that the SDK finds the res
 });
 
 test('OPS-4: a client sends once, whatever the environment says, bounds that, and has a connection for each call that it sends', () => {
-  const agent = { maxSockets: 7 };
+  const agent = { maxSockets: 7, lookup: sharedLookup };
   expect(clientSettings({ region: 'eu-central-1' }, 7)).toEqual({
     region: 'eu-central-1',
     maxAttempts: 1,
