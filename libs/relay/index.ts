@@ -8,7 +8,7 @@ export { type EventIntake, Intake, intakeBatchSize, type IntakeOptions, Migratin
 export { guardingPartitions, Partitioned, refuseIfSplit } from './partitioned.ts';
 export { Router, type RouterOptions } from './partitions/router.ts';
 export { PresenceService } from './presence.ts';
-export { type AboveHead, type Loss, PullService } from './pull.ts';
+export { type AboveHead, type Loss, PullService, type PullServiceOptions } from './pull.ts';
 export { type HeadDiffers, type Pushed, PushService, StreamWriter, type StreamWriterOptions } from './push.ts';
 export { type EventLog, withAppend } from './stream-intake.ts';
 export { Wakeups, type WakeupsOptions, wakingAppends } from './wakeups.ts';

@@ -34,6 +34,8 @@ export interface OpLog {
   readonly hasPacks?: boolean;
   /** Connections to Postgres that the broker may share. */
   readonly pool?: Pool;
+  /** On Postgres: the same log for reads that a standby may serve, whatever `needsPrimary` says. */
+  readonly orStandby?: Pick<OpLog, 'lifetime'> & { readonly opStore: IndexedOpStore };
 }
 
 export interface WritableOpLog extends Omit<OpLog, 'transfer'>, WriterStores {

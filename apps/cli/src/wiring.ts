@@ -8,7 +8,7 @@ import { openArchive } from '@tidemark/stores/archive';
 import { viewsFile } from '@tidemark/stores/files';
 import { createDynamodbTables, type CreatedTable, type DynamoDBClient } from '@tidemark/stores/maintenance';
 import { openOpLog, readerConfig, writerConfig } from '@tidemark/stores/op-log';
-import { type StoreParts, withoutWaiting } from '@tidemark/stores/parts';
+import { onPrimary, type StoreParts, withoutWaiting } from '@tidemark/stores/parts';
 import { type CommandSettings, commandSettings, OP_LOGS, VIEW_STORES } from '@tidemark/stores/settings';
 import { openViews } from '@tidemark/stores/views';
 import type { Views } from '@tidemark/views';
@@ -18,7 +18,9 @@ export { openArchive };
 
 const SILENT = { info() {}, warn() {}, error() {} };
 const WORLD = { clock: systemClock, sleeper: systemSleeper, random: systemRandom, log: SILENT };
-export const PARTS: StoreParts = { ...WORLD, reach: withoutWaiting, warn: complain, isBulk: true };
+/** Commands that only read may use a Postgres standby. */
+const READER_PARTS: StoreParts = { ...WORLD, reach: withoutWaiting, warn: complain, isBulk: true };
+export const PARTS: StoreParts = onPrimary(READER_PARTS);
 export const NO_METRICS = { round() {}, hole() {}, collision() {} };
 
 /** The table that gets a stream is the relay's, unless FOLD_OPS_TABLE names another. */
@@ -40,7 +42,7 @@ export async function openLog(env: NodeJS.ProcessEnv): Promise<LifetimeParts> {
   const archive = await openArchive(settings, PARTS);
   if (archive === null && settings.TIDEMARK_ARCHIVE !== undefined)
     throw new Error('TIDEMARK_ARCHIVE: must be file:///absolute/path or s3://bucket/prefix');
-  const { opStore, lifetime } = await openOpLog(config, PARTS, () => NO_METRICS);
+  const { opStore, lifetime } = await openOpLog(config, READER_PARTS, () => NO_METRICS);
   return { ...WORLD, database: opStore, lifetime, archive };
 }
 
@@ -73,7 +75,7 @@ export async function openServiceViews(env: NodeJS.ProcessEnv): Promise<Views | 
   const settings = readerSettings(env, 'FOLD_VIEWS');
   if (!VIEW_STORES.includes(settings.FOLD_VIEWS)) return null;
   if (settings.FOLD_VIEWS === 'sqlite' && !existsSync(viewsFile(settings))) return null;
-  return openViews(settings, { keepsIndexes: true }, PARTS);
+  return openViews(settings, { keepsIndexes: true }, READER_PARTS);
 }
 
 /** Opens new embedded views in this folder. */

@@ -21,6 +21,7 @@ import {
 import openApi from '../../../docs/protocol/relay.openapi.json' with { type: 'json' };
 import { ConsumersController } from './consumers.controller.ts';
 import { LifetimeController } from './lifetime.controller.ts';
+import type { ReadableLog } from './standby-log.ts';
 import { StreamsController } from './streams.controller.ts';
 import { IntakeController } from './intake.controller.ts';
 import { DeadLettersController } from './dead-letters.controller.ts';
@@ -45,6 +46,7 @@ import {
   QUEUES,
   REGISTRY,
   RETENTION,
+  STANDBY_LOG,
   STOPPING,
   TABLE_INTAKE,
   WEBHOOKS,
@@ -54,6 +56,8 @@ export interface RelayServices {
   readonly opStore: OpStore;
   /** Null if the store has no retention. */
   readonly lifetime: LifetimeParts | null;
+  /** The log for reads that a Postgres standby may serve. */
+  readonly orStandby?: ReadableLog;
   readonly retention?: Retention | null;
   readonly push: PushService;
   readonly pull: PullService;
@@ -109,6 +113,7 @@ export class AppModule {
       providers: [
         { provide: RETENTION, useValue: services.retention ?? null },
         { provide: OP_STORE, useValue: services.opStore },
+        { provide: STANDBY_LOG, useValue: services.orStandby ?? null },
         { provide: LAYOUTS, useValue: services.layouts },
         { provide: LIFETIME, useValue: services.lifetime },
         { provide: PUSH, useValue: services.push },

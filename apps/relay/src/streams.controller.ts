@@ -7,7 +7,8 @@ import { type AnnounceErasure, type EraseOptions, eraseStream, type TableConsume
 import { callOf, type Logger, once } from '@tidemark/service-kit';
 import { parseListLimit } from '@tidemark/wire';
 import type { ErasedStream, Paged, Split, StreamDescription, StreamEnds, StreamHead } from '@tidemark/wire/responses';
-import { ANNOUNCE_ERASURE, CONSUMERS, LAYOUTS, LIFETIME, LOG, OP_STORE } from './tokens.ts';
+import type { ReadableLog } from './standby-log.ts';
+import { ANNOUNCE_ERASURE, CONSUMERS, LAYOUTS, LIFETIME, LOG, OP_STORE, STANDBY_LOG } from './tokens.ts';
 
 export function orderOf(query: Record<string, unknown>): StreamOrder {
   const order = once(query, 'order') ?? 'id';
@@ -18,10 +19,9 @@ export function orderOf(query: Record<string, unknown>): StreamOrder {
 /** The operator's routes for the streams of the log (RLY-19). Each erasure is logged with its caller. */
 @Controller('v1/streams')
 export class StreamsController {
-  readonly #opStore: OpStore;
+  readonly #primary: ReadableLog;
+  readonly #orStandby: ReadableLog;
   readonly #eraseOptions: EraseOptions;
-  readonly #parts: LifetimeParts | null;
-  readonly #layouts: Layouts;
 
   constructor(
     @Inject(OP_STORE) opStore: OpStore,
@@ -30,17 +30,17 @@ export class StreamsController {
     @Inject(LIFETIME) parts: LifetimeParts | null,
     @Inject(CONSUMERS) consumers: TableConsumers,
     @Inject(LAYOUTS) layouts: Layouts,
+    @Inject(STANDBY_LOG) orStandby: ReadableLog | null,
   ) {
-    this.#layouts = layouts;
-    this.#parts = parts;
-    this.#opStore = opStore;
+    this.#primary = { opStore, layouts, parts };
+    this.#orStandby = orStandby ?? this.#primary;
     this.#eraseOptions = { opStore, layouts, consumers: consumers.rows, announceErasure, log };
   }
 
   @Get()
   async list(@Query() query: Record<string, unknown>): Promise<Paged<'streams', StreamHead>> {
     const limit = parseListLimit(once(query, 'limit'));
-    const page = await this.#opStore.streams(once(query, 'after') ?? null, limit, orderOf(query));
+    const page = await this.#orStandby.opStore.streams(once(query, 'after') ?? null, limit, orderOf(query));
     const next = page.length < limit ? null : (page.at(-1)?.stream ?? null);
     return { streams: page, next };
   }
@@ -48,24 +48,25 @@ export class StreamsController {
   /** Takes time proportional to the length of the stream. */
   @Get(':stream')
   async describe(@Param('stream') stream: string): Promise<StreamDescription> {
-    const { head, burned } = await this.#opStore.describe(stream);
-    return { stream, head, burned, ...(await this.#splitOf(stream)) };
+    const { head, burned } = await this.#orStandby.opStore.describe(stream);
+    return { stream, head, burned, ...(await readSplit(this.#orStandby.layouts, stream)) };
   }
 
-  /** Does not read the ops. */
+  /** Does not read the ops. Invoices wait for this head, so a standby serves it only with `stale=1`. */
   @Get(':stream/head')
-  async head(@Param('stream') stream: string): Promise<StreamEnds> {
-    const floor = await this.#opStore.floor(stream);
-    const head = await this.#opStore.head(stream);
-    const bases = (await this.#parts?.lifetime.log())?.bases ?? [];
-    const erased_through = (await this.#parts?.database.floor(stream)) ?? floor;
+  async head(@Param('stream') stream: string, @Query() query: Record<string, unknown>): Promise<StreamEnds> {
+    const { opStore, layouts, parts } = once(query, 'stale') === '1' ? this.#orStandby : this.#primary;
+    const floor = await opStore.floor(stream);
+    const head = await opStore.head(stream);
+    const bases = (await parts?.lifetime.log())?.bases ?? [];
+    const erased_through = (await parts?.database.floor(stream)) ?? floor;
     return {
       stream,
       head,
       floor,
       erased_through,
       ...(bases.length > 0 && { bases }),
-      ...(await this.#splitOf(stream)),
+      ...(await readSplit(layouts, stream)),
     };
   }
 
@@ -73,9 +74,9 @@ export class StreamsController {
   async erase(@Param('stream') stream: string, @Req() request: FastifyRequest): Promise<ErasedStream> {
     return eraseStream(this.#eraseOptions, stream, callOf(request));
   }
+}
 
-  async #splitOf(stream: string): Promise<Split> {
-    const layout = await this.#layouts.of(stream);
-    return layout === null ? {} : { partitions: layout.partitions };
-  }
+async function readSplit(layouts: Layouts, stream: string): Promise<Split> {
+  const layout = await layouts.of(stream);
+  return layout === null ? {} : { partitions: layout.partitions };
 }

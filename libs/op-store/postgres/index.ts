@@ -28,7 +28,7 @@ import { postgresTransfer } from './transfer.ts';
 
 /** Relays of other programs may share the database too. */
 export interface PostgresOptions extends DatabaseOptions, Runtime {
-  /** Nothing will be written, so a standby will do. Default false. */
+  /** Nothing will be written, so read-only sessions are kept. Default false. */
   readonly readsOnly?: boolean;
   /** Connections; each watch uses one more. Default 16. */
   readonly poolMax?: number | undefined;
@@ -37,11 +37,15 @@ export interface PostgresOptions extends DatabaseOptions, Runtime {
 export interface PostgresStores extends WriterStores {
   readonly opStore: IndexedOpStore;
   readonly lifetime: TransactionalLifetimeStore;
+  /** The same log for reads that a standby may serve, whatever `needsPrimary` says. */
+  readonly orStandby: PostgresLog;
   /** The pool, which another adapter of this process may share. */
   readonly pool: PostgresPool;
   /** Closes the pool that they share, as opStore.close() does. */
   close(): Promise<void>;
 }
+
+type PostgresLog = Pick<PostgresStores, 'opStore' | 'lifetime'>;
 
 /** The relay writes the log. */
 export const WRITER: PostgresUse = {
@@ -69,15 +73,18 @@ export function connectPostgres(options: PostgresOptions): Promise<PostgresStore
     await migrate(connection, SCHEMA, readsOnly ? () => {} : warn);
     if (!readsOnly) await updateChanges(connection, warn);
     await checkOrder(connection, warn);
-    const log = {
-      opStore: postgresOpStore(connection, await channelOf(connection, 'stream_ops'), options),
-      lifetime: postgresLifetime(connection, options.clock),
-    };
+    const channel = await channelOf(connection, 'stream_ops');
+    const logOn = (access: PostgresConnection): PostgresLog => ({
+      opStore: postgresOpStore(access, channel, options),
+      lifetime: postgresLifetime(access, options.clock),
+    });
+    const log = logOn(connection);
     return {
       ...log,
+      orStandby: logOn(connection.allowingStandby()),
       transfer: postgresTransfer(connection, log, options.clock),
       prefixRegistry: postgresPrefixRegistry(connection),
-      presenceBoard: postgresPresenceBoard(connection),
+      presenceBoard: postgresPresenceBoard(connection.allowingStandby()),
       consumers: postgresConsumers(connection),
       pool: connection.pool,
       close: () => connection.close(),

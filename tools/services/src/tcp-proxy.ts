@@ -42,9 +42,14 @@ export class TcpProxy {
     for (const socket of this.#sockets) socket.pause();
   }
 
+  /** New connections reach this server, and the open ones stay, as when a name moves. */
+  redirect(endpoint: string): void {
+    this.#target = new URL(endpoint);
+  }
+
   /** Breaks the open connections. New ones reach this server. */
   leadTo(endpoint: string): void {
-    this.#target = new URL(endpoint);
+    this.redirect(endpoint);
     for (const socket of this.#sockets) socket.destroy();
   }
 

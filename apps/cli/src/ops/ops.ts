@@ -12,7 +12,7 @@ import {
   writeJson,
 } from '@tidemark/wire';
 import type { PulledOps, StreamEnds } from '@tidemark/wire/responses';
-import { type Api, segment, streamRoute } from '../kit/api.ts';
+import { type Api, type Read, segment, streamRoute } from '../kit/api.ts';
 import { type Call, type Command, type Options, wholeOption } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { type Entry, type Input, openInput, utf8Of } from '../input/input.ts';
@@ -158,7 +158,7 @@ async function print(call: Call, { follow }: { follow: boolean }): Promise<void>
   if (since !== undefined && last !== undefined) throw usage('give --since or --last, not both');
   const { stream, api } = await streamOf(call);
   const cursor = since ?? 0n;
-  if (cursor > 0n) {
+  if (cursor > 0n && cursor > BigInt((await fetchStaleEnds(api, stream)).head)) {
     // The relay would respond as if nothing were new, and the ops up to the cursor would never be printed.
     const head = await api.head(stream);
     if (cursor > head && (head === 0n || !(await isBase(api, stream, cursor))))
@@ -166,9 +166,12 @@ async function print(call: Call, { follow }: { follow: boolean }): Promise<void>
         `--since: ${stream} ends at seq ${head}: check its name; if it was erased or restored, begin at 0`,
       );
   }
-  const streams = follow && since === undefined ? await api.streamsOf(stream) : [];
   const cursors = new Map([[stream, cursor]]);
-  for (const one of streams) cursors.set(one, await beforeLast(api, one, last ?? 10n));
+  if (follow && since === undefined) {
+    const { partitions = 0 } = await fetchStaleEnds(api, stream);
+    for (const one of [stream, ...partitionNames(stream, partitions)])
+      cursors.set(one, await beforeLast(api, one, last ?? 10n));
+  }
   if (follow && cursors.get(stream) === 0n) await sayIfUnknown(call, api, stream);
   await withProgress(async (report) => {
     const reading = { call, api, follow, limit, report, count: 0n, cursors, stop: new AbortController() };
@@ -229,6 +232,11 @@ async function printStream(reading: Reading, stream: string): Promise<number> {
   }
 }
 
+/** Like a pull, this also works if the relay reads from a Postgres standby. */
+function fetchStaleEnds(api: Api, stream: string): Promise<Read<StreamEnds>> {
+  return api.request<StreamEnds>('GET', `${streamRoute(stream)}/head?stale=1`);
+}
+
 /** After a restore the watermark of an idle stream is the base of the new timeline, far above its head. */
 async function isBase(api: Api, stream: string, cursor: bigint): Promise<boolean> {
   const answer = await api.send('GET', `${streamRoute(stream)}/head`);
@@ -240,14 +248,14 @@ async function isBase(api: Api, stream: string, cursor: bigint): Promise<boolean
 /** The relay treats a mistyped name like a stream without ops. Programs that poll are spared the listing of streams. */
 async function sayIfUnknown({ json, flags }: Call, api: Api, stream: string): Promise<void> {
   if (json || flags.has('pages')) return;
-  const ends = await api.request<StreamEnds>('GET', `${streamRoute(stream)}/head`).catch(() => null);
+  const ends = await fetchStaleEnds(api, stream).catch(() => null);
   if (ends?.head === 0 && !ends.partitions)
     complain(`${stream} has never had an op; ${await otherStreams(api, stream)}`);
 }
 
 /** The cursor before the last `count` seqs of a stream, without those that a restore has skipped. */
 async function beforeLast(api: Api, stream: string, count: bigint): Promise<bigint> {
-  let cursor = (await api.head(stream)) - count;
+  let cursor = BigInt((await fetchStaleEnds(api, stream)).head) - count;
   while (count > 0n && cursor > 0n) {
     // For a cursor within a jump, the relay reports the seq before the jump. The first op is the one after the jump.
     const answer = await api.send('GET', `/streams/${segment(stream)}/ops?since=${cursor}&limit=1`);

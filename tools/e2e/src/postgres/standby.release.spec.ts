@@ -1,0 +1,137 @@
+/** Variations of standby.all.spec.ts, and what the other services and the command do on a standby. */
+import { until } from '@tidemark/kernel/testing';
+import { startPooler } from '@tidemark/tools-services';
+import { standbyTests } from '@tidemark/tools-services/testing';
+import { untilPasses } from '../testing/deployment.ts';
+import { query } from '../testing/postgres-address.ts';
+import { buildServices } from '../testing/service-process.ts';
+import { StandbySite } from './standby-site.ts';
+
+const standbyTest = standbyTests();
+
+jest.setTimeout(240_000);
+beforeAll(buildServices);
+
+async function push(site: StandbySite, id: string) {
+  const op = { envelope_version: 1, op_id: id, lamport: 1, site: 1, author: '', wall_clock: '2026-03-10T00:00:00Z' };
+  const ops = [{ ...op, target_kind: 'item', target_id: id, field: 'title', op_type: 'set', value: '1' }];
+  await site.post('relay', '/streams/notes/ops', { body: { ops } });
+}
+
+standbyTest(
+  'OPS-10: a total is exact although PgBouncer mixes the primary with a paused standby',
+  async (...servers) => {
+    await using site = await StandbySite.create(...servers);
+    const pooler = await startPooler(site.address.url);
+    if (pooler.kind !== 'started') throw new Error('this test needs PgBouncer');
+    try {
+      await site.startWith('fold-worker', pooler.endpoint);
+      await site.send(20);
+      await site.untilCounted();
+      await site.pauseStandby();
+      site.address.leadTo(site.standby);
+      const statuses = await site.sendAndRead(15);
+      site.address.redirect(site.primary);
+      // The pooler keeps its sessions to the standby, and opens more for these transactions.
+      await Promise.all(Array.from({ length: 20 }, () => query(pooler.endpoint, 'SELECT pg_sleep(0.5)')));
+      await site.sendAndRead(100);
+      site.address.leadTo(site.primary);
+      await site.expectExactTotal();
+      expect(statuses).toEqual(new Set([503]));
+    } finally {
+      await site.killAll();
+      await pooler.server.stop();
+    }
+  },
+);
+
+standbyTest('OPS-10: a relay on a standby serves pulls, but nothing that an invoice relies on', async (...servers) => {
+  await using site = await StandbySite.create(...servers);
+  await site.start();
+  await push(site, 'before-restore');
+  await site.stop(['relay']);
+  site.set({ RELAY_RESTORED: 'once' });
+  await site.start(['relay']);
+  await push(site, 'after-restore');
+  await site.send(20);
+  await site.untilCounted();
+  await site.pauseStandby();
+  await push(site, 'unreplayed');
+  const { head } = await site.get<{ head: number }>('relay', '/v1/streams/notes/head');
+  await site.stop();
+  site.set({ DATABASE_URL: site.standby, RELAY_STRICT_CURSOR: '1' });
+  await site.launchOnNewPort('relay');
+
+  const pulled = await site.tidemark('pull', 'notes', '--since', '1', '--json');
+  expect(JSON.parse(pulled)).toMatchObject({ op_id: 'after-restore' });
+  expect(await site.tidemark('pull', '0.calls', '--json')).toContain('e20');
+  expect(await site.get('relay', '/v1/streams/notes/head?stale=1')).toMatchObject({ head: head - 1 });
+  for (const options of [[], ['--views']]) await site.tidemark('log', 'verify', ...options);
+  const expected = {
+    '/v1/streams': 200,
+    '/v1/streams/notes': 200,
+    '/streams/notes/machines': 200,
+    [`/streams/notes/ops?since=${head - 1}`]: 200,
+    [`/streams/notes/ops?since=${head}`]: 503,
+    '/v1/streams/notes/head': 503,
+    '/v1/intake/0': 503,
+    '/v1/intake/0/calls': 503,
+    '/v1/dead-letters/0': 503,
+    '/v1/consumers': 503,
+  };
+  for (const [route, status] of Object.entries(expected))
+    expect([route, await site.statusOf('relay', route)]).toEqual([route, status]);
+});
+
+standbyTest('OPS-10: ingest does not take the queue of a paused standby for a loss', async (...servers) => {
+  await using site = await StandbySite.create(...servers);
+  site.set({ INGEST_DEDUPE: 'embedded' });
+  await site.start();
+  await site.send(20);
+  await site.pauseStandby();
+  await site.send(20);
+  await site.stop(['ingest']);
+
+  site.address.leadTo(site.standby);
+  site.set({ DATABASE_URL: site.address.url });
+  const starting = site.start(['ingest']);
+  await untilPasses(async () => expect(site.service('ingest').warnings().join()).toContain('during recovery'));
+  site.address.redirect(site.primary);
+  await starting;
+  await site.expectExactTotal();
+});
+
+standbyTest('a fold-worker with views in SQLite folds with a read-only role', async (...servers) => {
+  await using site = await StandbySite.create(...servers);
+  await site.start(['relay', 'ingest']);
+  await query(
+    site.primary,
+    'CREATE ROLE reader LOGIN',
+    'GRANT SELECT ON ALL TABLES IN SCHEMA public TO reader',
+    'ALTER ROLE reader SET default_transaction_read_only = on',
+  );
+  site.set({ FOLD_VIEWS: 'sqlite', DATABASE_URL: Object.assign(new URL(site.primary), { username: 'reader' }).href });
+  await site.start(['fold-worker']);
+  await site.send(20);
+  await site.expectExactTotal();
+});
+
+// This test is the last, because it promotes the standby.
+standbyTest(
+  'OPS-8: a fold-worker that starts on a standby waits, and folds after the promotion',
+  async (...servers) => {
+    await using site = await StandbySite.create(...servers);
+    await site.start(['relay', 'ingest']);
+    await site.send(20);
+    await site.get('relay', '/v1/intake?wait=30');
+    await site.pauseStandby();
+    await site.stop();
+
+    site.set({ FOLD_VIEWS: 'sqlite', DATABASE_URL: site.standby });
+    const starting = site.start(['fold-worker']);
+    await until(() => site.service('fold-worker').warnings().join().includes('during recovery'));
+    await query(site.standby, 'SELECT pg_promote()');
+    await starting;
+    await site.untilCounted();
+  },
+);
