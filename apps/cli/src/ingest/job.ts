@@ -6,7 +6,7 @@ import { type Target, targetOf } from '../context/contexts.ts';
 import { DATE_ORDERS, type DateOrder } from '../input/dates.ts';
 import { type Input, openInput } from '../input/input.ts';
 import { type Call, wholeOption } from '../kit/command.ts';
-import { complain, usage } from '../kit/terminal.ts';
+import { complain, type Progress, usage } from '../kit/terminal.ts';
 import type { Report } from './report.ts';
 import { findTable, type Table } from './table.ts';
 import { isCsv, type Reading, Upload, type UploadOptions } from './upload.ts';
@@ -26,6 +26,12 @@ export interface Job {
   readonly dates: DateOrder | undefined;
   readonly fromLine: number;
   readonly isDryRun: boolean;
+}
+
+/** An input, and how it is read. */
+export interface CheckedInput {
+  readonly input: Input;
+  readonly reading: Reading;
 }
 
 export async function prepareJob(call: Call): Promise<Job> {
@@ -79,9 +85,24 @@ export async function createUpload(job: Job, report: Report, overrides: Partial<
   const { Times } = await import('./times.ts');
   upload.times = new Times(totals, upload.idFields, { dates, allowUndated: call.flags.has('allow-undated') });
   const currencies = new Map<string, string>();
-  if (job.hasAmounts) upload.createAmounts = () => new Amounts(totals, upload.idFields, currencies, decimal);
+  if (job.hasAmounts) upload.createAmounts = (mark) => new Amounts(totals, upload.idFields, currencies, mark);
   if (options.isDryRun) report.gaps = new Gaps(totals);
   return upload;
+}
+
+/** Decides how each file is read, before anything is stored or erased. A pipe cannot be read ahead. */
+export async function checkInputs(job: Job, upload: Upload, progress: Progress): Promise<CheckedInput[]> {
+  const hasNotation =
+    job.dates !== undefined || upload.times?.mayInferDates || job.hasAmounts || job.filters.length > 0;
+  const checked: CheckedInput[] = [];
+  for (const input of job.inputs) {
+    const reading =
+      hasNotation && input.isFile ? await upload.checkNotation(input, job.reading, progress) : job.reading;
+    if (reading.decimal !== job.reading.decimal)
+      complain(`${input.name}: note: its numbers fit only --decimal ${reading.decimal}, and are read that way`);
+    checked.push({ input, reading });
+  }
+  return checked;
 }
 
 function parseReading({ values }: Call, inputs: readonly Input[]): Reading {

@@ -68,13 +68,14 @@ export class StoredCounts {
   }
 
   /** The query has a `window`, and at most one field in `by`. */
-  async query(total: Total, parameters: QueryParameters): Promise<StoredCount[]> {
-    if (this.#isUnused) return [];
+  async query(total: Total, parameters: QueryParameters): Promise<{ counts: StoredCount[]; undated: number }> {
+    if (this.#isUnused) return { counts: [], undated: 0 };
     const source = { api: this.#fold, stream: this.stream, kind: total.rule.name };
-    const { rows } = await requestTotal(source, parameters, { head: null });
-    return rows.map((row) => {
+    const { rows, body } = await requestTotal(source, parameters, { head: null });
+    const counts = rows.map((row) => {
       const [start, key = null] = row.members.values();
       return { start: String(start), key: parameters.by ? keyOf(key) : null, count: Number(countOf(row)) };
     });
+    return { counts, undated: Number(body.undated) };
   }
 }

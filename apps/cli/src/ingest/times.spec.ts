@@ -55,8 +55,8 @@ async function ingest(content: string, options = '', changes = {}) {
 test.each([
   [['', '3/30/2025'], /:3: .*"at" is "3\/30\/2025".*give --dates mdy if the month comes first; --allow-undated/],
   [['3/4/2025'], /--dates mdy .*, or --dates dmy /],
-  [['2025/03/04 00:47'], /give --dates ymd; --allow-undated/],
-  [['March 4 2025'], /give --dates mdy; --allow-undated/],
+  [['2025/03/04 00:47', '20250304'], /give --dates ymd; --allow-undated/],
+  [['March 4 25'], /give --dates mdy; --allow-undated/],
   [['3/3/2025'], /--dates mdy .*, or --dates dmy /],
   [['03/03/03'], /--dates mdy .*, or --dates dmy .*, or --dates ymd /],
   [['45746'], /write times like 2026-03-17/],
@@ -71,7 +71,7 @@ test('a time that only the timestamps of the table can read is stored', async ()
 });
 
 test.each([
-  ['2026-04-01 9:15:00', /give --dates ymd; --allow-undated/],
+  ['20260401', /give --dates ymd; --allow-undated/],
   ['45746', /write times like/],
   ['', /finds no time in "at": add the time; --allow-undated/],
 ])('among readable times, a record with %j is stored only with --allow-undated', async (time, why) => {
@@ -141,5 +141,75 @@ test('--dates fails a record without a real date also if the total filters by it
   expect(await ingest(csvOf(['3/4/2025', '2/30/2025']), '--dates mdy', { totals })).toMatchObject({
     code: 1,
     stored: ['{"id":"0","at":"2025-03-04"}'],
+  });
+});
+
+describe('without an option', () => {
+  test.each(['id', 'whole-row'])(
+    'dates with one reading are stored as with --dates, with the id %s',
+    async (id_field) => {
+      const content = csvOf(['3 Jun 2026', '"June 3, 2026"', '2026/06/04', '2026-04-01 9:15:00', '2026-06-05']);
+      const { code, stored } = await ingest(content, '', { id_field });
+      const times = ['2026-06-03', '2026-06-03', '2026-06-04', '2026-04-01T09:15:00', '2026-06-05'];
+      expect([code, stored.map((record) => JSON.parse(record).at)]).toEqual([0, times]);
+      expect((await ingest(content, '--dates dmy', { id_field })).stored).toEqual(stored);
+      expect((await ingest(content, '--dry-run', { id_field })).stderr).not.toContain('refuse');
+    },
+  );
+
+  test.each(['4/1/2026', '30.03.2026', '03-Jun-26', 'June 3 26', '20260604', '2026-06', '2026/13/04', 'soon'])(
+    'a late %s refuses the file',
+    async (time) => {
+      const content = csvOf([...Array<string>(1100).fill('3 Jun 2026'), time]);
+      expect(await ingest(content)).toMatchObject({ code: 1, stored: [] });
+    },
+  );
+
+  test('a date in the id is refused', async () => {
+    const printed = await ingest(csvOf(['3 Jun 2026']), '', { id_field: ['id', 'at'] });
+    expect(printed).toMatchObject({ code: 1, stderr: like(/give --dates dmy/), stored: [] });
+  });
+
+  test('a date that fails no record stays as it is written, and is never guessed', async () => {
+    const totals = { usage: { ...dailyBy('at').usage, where: { id: '1' } } };
+    const kept = { code: 0, stored: ['{"id":"0","at":"3 Jun 2026"}'] };
+    expect(await ingest(csvOf(['3 Jun 2026']), '--allow-undated')).toMatchObject(kept);
+    expect(await ingest(csvOf(['3 Jun 2026']), '', { totals })).toMatchObject(kept);
+    expect(await ingest(csvOf(['04/01/26', '3 Jun 2026']), '', { totals })).toMatchObject({ code: 1, stored: [] });
+  });
+
+  const priced = {
+    totals: { usage: { ...dailyBy('at').usage, sum: ['cost'] } },
+    schema: { properties: { units: { type: 'number' } } },
+  };
+  const pricedCsv = (rows: string[]) =>
+    `id;at;cost;units\n${rows.map((row, at) => `${at};3 Jun 2026;${row}\n`).join('')}`;
+
+  test.each([
+    [['1,234.50;1', '3.50;2.5'], 'point', ['1234.50 1', '3.50 2.5']],
+    [['1.250;1', '1234,50 €;2'], 'comma', ['1250 1', '1234.50 2']],
+    [['1,5;1.250', 'Included;0,5'], 'comma', ['1.5 1250', 'Included 0.5']],
+  ])('the costs and units %j prove the decimal %s', async (rows, mark, expected) => {
+    const { code, stderr, stored } = await ingest(pricedCsv(rows), '', priced);
+    expect([code, stderr]).toEqual([0, like(`note: its numbers fit only --decimal ${mark}`)]);
+    expect(stored.map((text) => JSON.parse(text)).map(({ cost, units }) => `${cost} ${units}`)).toEqual(expected);
+    expect((await ingest(pricedCsv(rows), `--decimal ${mark} --dates dmy`, priced)).stored).toEqual(stored);
+  });
+
+  test.each([
+    [['1,250;1'], ''],
+    [['1,250;1', '3.50;1'], ''],
+    [['1.234.567;1'], ''],
+    [['1234,50;1.250'], ''],
+    [['1.250;0,5'], ''],
+    [['1,50;1', '2.75;1'], ''],
+    [['1,50;2.75'], ''],
+    [['1,50;1'], '--decimal point'],
+  ])('the costs and units %j are refused with the options %j', async (rows, options) => {
+    expect(await ingest(pricedCsv(rows), options, priced)).toMatchObject({
+      code: 1,
+      stderr: like(/--decimal/),
+      stored: [],
+    });
   });
 });

@@ -13,7 +13,7 @@ import {
   writeJson,
 } from '@tidemark/wire';
 import { loose } from '../input/csv/header.ts';
-import { DATE_ORDERS, type DateOrder, findFixedOrder, toIsoDate } from '../input/dates.ts';
+import { DATE_ORDERS, type DateOrder, findFixedOrder, hasOneReading, toIsoDate } from '../input/dates.ts';
 import type { Entry } from '../input/input.ts';
 import { complain, shortened, usage } from '../kit/terminal.ts';
 
@@ -27,6 +27,14 @@ interface Options {
   readonly dates?: DateOrder | undefined;
   readonly allowUndated?: boolean;
 }
+
+/**
+ * What an unreadable time says about its file:
+ *
+ * - `evident`: it fails its record, but every order of `--dates` reads it alike.
+ * - `unclear`: the user must give `--dates`, or correct it.
+ */
+export type DateFinding = 'evident' | 'unclear';
 
 /** A field in which a total expects a time. */
 interface Use {
@@ -57,9 +65,26 @@ export class Times {
       );
   }
 
-  /** With `--dates`, writes the times in ISO form, and leaves the rest of the text as it is. */
-  rewrite(entry: Entry): Entry {
-    const { dates, allowUndated } = this.#options;
+  /** Whether no option says what to do with unreadable times. */
+  get mayInferDates(): boolean {
+    return this.#uses.length > 0 && this.#options.dates === undefined && !this.#options.allowUndated;
+  }
+
+  /** A time that fails no record is no reason to rewrite the file, but it would be rewritten with the others. */
+  classifyDates(entry: Entry): DateFinding[] {
+    if ('error' in entry) return [];
+    return this.#unreadableTexts(entry.text).flatMap(({ total, field, value }) => {
+      const failsRecord = recordMeets(readJson(entry.text), otherConditions(total, field));
+      if (hasOneReading(value) && !this.#isId(field)) return failsRecord ? 'evident' : [];
+      return failsRecord || DATE_ORDERS.some((order) => toIsoDate(value, order) !== null) ? 'unclear' : [];
+    });
+  }
+
+  /** With `--dates` or evident dates, writes the times in ISO form, and leaves the rest of the text as it is. */
+  rewrite(entry: Entry, hasEvidentDates = false): Entry {
+    const { allowUndated } = this.#options;
+    // Any order will do for evident dates.
+    const dates = hasEvidentDates ? 'ymd' : this.#options.dates;
     if (dates === undefined || 'error' in entry) return entry;
     let { text } = entry;
     for (const { total, field, value } of this.#unreadableTexts(text)) {
@@ -149,8 +174,12 @@ export class Times {
     });
   }
 
+  #isId(field: Field): boolean {
+    return this.#ids.some(({ path }) => isDeepStrictEqual(path, field.path));
+  }
+
   #warnIfId(field: Field): void {
-    if (!this.#ids.some(({ path }) => isDeepStrictEqual(path, field.path))) return;
+    if (!this.#isId(field)) return;
     this.#ids = [];
     complain(
       `warning: --dates rewrites ${JSON.stringify(field.text)}, which is part of the id, so records that ` +

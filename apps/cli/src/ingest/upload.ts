@@ -2,15 +2,16 @@ import { connectIngest, type DetailedOutcome, type IngestClient } from '@tidemar
 import { type Field, fingerprintOf, type JsonValue, readJson } from '@tidemark/wire';
 import type { Api } from '../kit/api.ts';
 import { csvRecords } from '../input/csv/records.ts';
-import type { Column } from '../input/csv/columns.ts';
+import type { Column, ColumnOptions } from '../input/csv/columns.ts';
 import { type Entry, type Input, utf8Of } from '../input/input.ts';
 import { jsonRecords } from '../input/json-records.ts';
 import { Problem, type Progress, shortened } from '../kit/terminal.ts';
 import type { Amounts } from './amounts.ts';
+import { DecimalMarkProof } from './decimal-mark.ts';
 import { type Checked, type Identified, Ids } from './ids.ts';
 import { RowIds } from './row-ids.ts';
 import { columnTypesOf, findTable, type Table } from './table.ts';
-import type { Objection, Times } from './times.ts';
+import type { DateFinding, Objection, Times } from './times.ts';
 
 export interface Place {
   readonly file: string;
@@ -51,6 +52,8 @@ export interface Reading {
   readonly encoding?: string | undefined;
   readonly numbers?: readonly string[] | undefined;
   readonly decimal?: 'point' | 'comma' | undefined;
+  /** The dates have only one reading, and are rewritten without `--dates`. */
+  readonly hasEvidentDates?: boolean;
   /** Records that begin before this line are skipped. */
   readonly fromLine?: number;
 }
@@ -98,7 +101,7 @@ export class Upload {
   /** Set if the table has totals. */
   times: Times | null = null;
   /** Set if the totals have amounts. Each pass over a file needs its own result. */
-  createAmounts: (() => Amounts) | null = null;
+  createAmounts: ((decimal: Reading['decimal']) => Amounts) | null = null;
   readonly #api: Api;
   readonly #client: IngestClient;
   readonly #options: UploadOptions;
@@ -140,23 +143,52 @@ export class Upload {
 
   /**
    * Reads a file ahead of its import, and refuses it if `--dates` or `--decimal` does not fit. That may show only in a
-   * late row, such as the 13th of a month, when misread rows would be stored already.
+   * late row, such as the 13th of a month, when misread rows would be stored already. Returns how to read the file:
+   * where it needs an option but has only one reading, that replaces the option.
    */
-  async checkNotation(input: Input, reading: Reading, report: Progress): Promise<void> {
-    const amounts = this.createAmounts?.();
+  async checkNotation(input: Input, reading: Reading, report: Progress): Promise<Reading> {
+    const amounts = this.createAmounts?.(reading.decimal);
+    const times = this.times?.mayInferDates && !reading.hasEvidentDates ? this.times : null;
+    const dates = new Set<DateFinding>();
     for await (const entries of this.#read(input, reading, amounts)) {
       this.#options.stop?.throwIfAborted();
       report(`checking ${input.name}`, input.share());
-      const objection = this.#findWrongNotation(entries, this.#rewrite(entries, amounts));
-      if (objection) return this.#refuse(input.name, objection);
+      for (const finding of entries.flatMap((entry) => times?.classifyDates(entry) ?? [])) dates.add(finding);
+      const objection = this.#findWrongNotation(entries, this.#rewrite(entries, reading, amounts));
+      if (objection === null) continue;
+      const decimal = reading.decimal === undefined && (await this.#proveDecimalMark(input, reading, amounts, report));
+      if (decimal) return this.checkNotation(input, { ...reading, decimal }, report);
+      this.#refuse(input.name, objection);
+      return reading;
     }
+    if (!dates.has('evident') || dates.has('unclear')) return reading;
+    // With readable times, the `where` of a total may select further amounts.
+    return this.checkNotation(input, { ...reading, hasEvidentDates: true }, report);
+  }
+
+  /** Reads the amounts and the numeric columns as they are written. */
+  async #proveDecimalMark(
+    input: Input,
+    reading: Reading,
+    amounts: Amounts | undefined,
+    report: Progress,
+  ): Promise<Reading['decimal']> {
+    const typed = [...columnTypesOf(this.table.schema)].filter(([, { types }]) => types.includes('number'));
+    const columns = isCsv(input, reading) ? [...(reading.numbers ?? []), ...typed.map(([name]) => name)] : [];
+    const proof = new DecimalMarkProof([...(amounts?.paths ?? []), ...columns.map((name) => [name])]);
+    for await (const entries of this.#read(input, { ...reading, numbers: [], types: new Map() }, undefined)) {
+      this.#options.stop?.throwIfAborted();
+      report(`checking the numbers of ${input.name}`, input.share());
+      for (const entry of entries) if ('text' in entry) proof.add(entry.text);
+    }
+    return proof.mark;
   }
 
   async post(input: Input, reading: Reading, report: Progress, observer: FileObserver | null = null): Promise<void> {
     const { name: file } = input;
     const { fromLine = 1 } = reading;
     const rowIds = this.#ids.isWholeRow ? new RowIds() : null;
-    const amounts = this.createAmounts?.();
+    const amounts = this.createAmounts?.(reading.decimal);
     this.#observer = observer;
     let isFirstBatch = true;
     for await (const all of this.#read(input, reading, amounts, this.#options)) {
@@ -167,7 +199,7 @@ export class Upload {
         this.#options.stop?.throwIfAborted();
         report(`${this.records} records, reading ${file}`, input.share());
         const raw = entries.slice(at, at + BATCH_RECORDS_MAX);
-        const rewritten = this.#rewrite(raw, amounts);
+        const rewritten = this.#rewrite(raw, reading, amounts);
         if (!input.isFile || this.#options.isStrict) this.#refuse(file, this.#findWrongNotation(raw, rewritten));
         const identified = rewritten.map((entry) => this.#ids.check(entry));
         const batch = await this.#checkTimes(file, identified, isFirstBatch);
@@ -182,8 +214,10 @@ export class Upload {
   }
 
   /** Times come first, because the `where` of a total may select the amounts by them. */
-  #rewrite(entries: readonly Entry[], amounts: Amounts | undefined): Entry[] {
-    return entries.map((entry) => this.times?.rewrite(entry) ?? entry).map((entry) => amounts?.rewrite(entry) ?? entry);
+  #rewrite(entries: readonly Entry[], { hasEvidentDates }: Reading, amounts: Amounts | undefined): Entry[] {
+    return entries
+      .map((entry) => this.times?.rewrite(entry, hasEvidentDates) ?? entry)
+      .map((entry) => amounts?.rewrite(entry) ?? entry);
   }
 
   #findWrongNotation(raw: readonly Entry[], rewritten: readonly Entry[]): Objection | null {
@@ -247,7 +281,7 @@ export class Upload {
 
   #read(
     input: Input,
-    reading: Reading,
+    reading: Reading & Pick<ColumnOptions, 'types'>,
     amounts: Amounts | undefined,
     { found, warn }: Pick<UploadOptions, 'found' | 'warn'> = {},
   ): AsyncIterable<readonly Entry[]> {
@@ -258,7 +292,7 @@ export class Upload {
       ...this.#ids.columns,
       numbers: reading.numbers ?? [],
       decimal: reading.decimal,
-      types: columnTypesOf(this.table.schema),
+      types: reading.types ?? columnTypesOf(this.table.schema),
       keepsCells: this.#ids.isWholeRow,
       amounts: amounts?.columnNames,
       filters: this.#options.filters,

@@ -38,8 +38,17 @@ export function findFixedOrder(text: string): DateOrder | null {
   return DATE_ORDERS.every((given) => evidentOrder(first, second, third, given) === order) ? order : null;
 }
 
+/** Whether the text is a date with three separated parts, a year of four digits, and only one possible order. */
+export function hasOneReading(text: string): boolean {
+  const [, first = '', , third = ''] = DATE.exec(withoutWeekday(text)) ?? [];
+  const order = findFixedOrder(text);
+  return order !== null && /^\d{4}$/.test(order === 'ymd' ? first : third) && toIsoDate(text, order) !== null;
+}
+
+const withoutWeekday = (text: string): string => text.trim().replace(/\s+/g, ' ').replace(WEEKDAY, '');
+
 function splitDate(text: string): string[] {
-  const bare = text.trim().replace(/\s+/g, ' ').replace(WEEKDAY, '');
+  const bare = withoutWeekday(text);
   const [year, month, day = '01'] = SHORT_DATE.exec(bare)?.slice(1).filter(Boolean) ?? [];
   return year && month ? [year, month, day] : (DATE.exec(bare)?.slice(1) ?? []);
 }

@@ -26,7 +26,7 @@ let site: VendorSite;
 beforeAll(async () => {
   await buildServices();
   site = await VendorSite.create();
-  for (const table of ['kept', 'voided', 'large', 'completed', ...LATER_EXPORTS.map(([name]) => name)])
+  for (const table of ['kept', 'voided', 'large', 'completed', 'american', ...LATER_EXPORTS.map(([name]) => name)])
     site.saveTable(table, COSTS);
   site.saveTable('split', { ...COSTS, id_field: ['date', 'customer'], partitions: 2 });
   site.saveTable('halves', { ...COSTS, partitions: 2 });
@@ -54,7 +54,7 @@ describe('a plain import', () => {
   });
 
   test('does not warn when --dates completes it', async () => {
-    site.write('hours.csv', csvOf('2026-04-01 10:15,acme,1', '2026-04-02 9:15,acme,2', '2026-04-02 10:15,acme,3'));
+    site.write('hours.csv', csvOf('2026-04-01 10:15,acme,1', '26-04-02 9:15,acme,2', '2026-04-02 10:15,acme,3'));
     const line = 'ingest hours.csv --table completed';
     expect(await site.command(line)).toMatchObject({ code: 1, stdout: like(/accepted +2/) });
     expect(await site.command(`${line} --dates ymd`)).toMatchObject({
@@ -87,14 +87,19 @@ test('--replace erases nothing if it refuses, or in a dry run', async () => {
   site.write('empty.csv', csvOf());
   site.write('rolling.csv', csvOf('2026-04-30,acme,1', '2026-05-29,acme,1'));
   site.write('older.csv', daysOf('04', [10, 10]));
+  site.write('day-1.csv', csvOf('2026-04-01,acme,1'));
+  site.write('day-3.csv', csvOf('2026-04-03,acme,1'));
+  site.write('gap.csv', csvOf('2026-04-01,acme,1', '2026-04-03,acme,1'));
   site.write('words.csv', `${FIRST}2026-04-04,acme,12 GB\n`);
-  site.write('commas.csv', `${FIRST}2026-04-04,acme,"1,50"\n`);
+  site.write('commas.csv', `${FIRST}2026-04-04,acme,"1,500"\n`);
   site.write('undated.csv', `${FIRST}soon,acme,1\n`);
   await site.succeed('ingest so-far.csv --table kept');
   const cases: [string, number, RegExp][] = [
     ['may.csv --yes', 1, /has events in 2026-04, but the files have none.*tidemark erase 0.kept/],
     ['rolling.csv --yes', 1, /has events on 2026-04-01, but the files cover only a part of that month/],
     ['older.csv --yes', 1, /has events on 2026-04-03.*complete export.*missing days for good.*tidemark erase 0.kept/],
+    ['day-1.csv day-3.csv --yes', 1, /has events on 2026-04-02.*: give one complete export of every month;/],
+    ['gap.csv', 2, /^warning: this erases 1 event of 1 day .*\(2026-04-02\)/],
     ['words.csv --yes', 1, /:6: .*"12 GB".*\n.*1 record cannot be imported/],
     ['commas.csv --yes', 1, /:6: .*--decimal comma/],
     ['undated.csv --yes', 1, /:6: .*"soon"/],
@@ -134,6 +139,15 @@ test('--replace warns if the count of a total by month falls', async () => {
   expect(await site.command('ingest final.csv --table coarse --replace --yes')).toMatchObject({ code: 0, stderr: '' });
   const stderr = like(/^warning: the count of 2026-04 falls from 4 to 3/);
   expect(await site.command('ingest so-far.csv --table coarse --replace --yes')).toMatchObject({ code: 0, stderr });
+});
+
+test('--replace reports undated events, and warns if the files have fewer rows', async () => {
+  site.write('american.csv', csvOf('4/1/2026,acme,1', '4/2/2026,acme,1', '4/3/2026,acme,1'));
+  site.write('last-day.csv', csvOf('4/3/2026,acme,1'));
+  await site.succeed('ingest american.csv --table american --allow-undated');
+  const check = (file: string) => site.command(`ingest ${file} --table american --dates mdy --replace --dry-run`);
+  expect((await check('last-day.csv')).stderr).toMatch(/^warning: .* 3 events without a time.*from 3 to 1/);
+  expect((await check('american.csv')).stderr).toMatch(/^note: .* 3 events without a time.*unchecked\ndry run/);
 });
 
 test('INV-3: a replacement fails the invoices of a split table until it has succeeded', () =>
