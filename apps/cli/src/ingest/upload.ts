@@ -150,18 +150,22 @@ export class Upload {
     const amounts = this.createAmounts?.(reading.decimal);
     const times = this.times?.mayInferDates && !reading.hasEvidentDates ? this.times : null;
     const dates = new Set<DateFinding>();
+    let objection: Objection | null = null;
+    let needsMark = false;
     for await (const entries of this.#read(input, reading, amounts)) {
       this.#options.stop?.throwIfAborted();
       report(`checking ${input.name}`, input.share());
       for (const finding of entries.flatMap((entry) => times?.classifyDates(entry) ?? [])) dates.add(finding);
-      const objection = this.#findWrongNotation(entries, this.#rewrite(entries, reading, amounts));
-      if (objection === null) continue;
-      const decimal = reading.decimal === undefined && (await this.#proveDecimalMark(input, reading, amounts, report));
-      if (decimal) return this.checkNotation(input, { ...reading, decimal }, report);
-      this.#refuse(input.name, objection);
-      return reading;
+      needsMark ||= entries.some((entry) => 'error' in entry && entry.needsMark);
+      objection = this.#findWrongNotation(entries, this.#rewrite(entries, reading, amounts));
+      if (objection !== null) break;
     }
-    if (!dates.has('evident') || dates.has('unclear')) return reading;
+    if ((objection !== null || needsMark) && reading.decimal === undefined) {
+      const decimal = await this.#proveDecimalMark(input, reading, amounts, report);
+      if (decimal !== undefined) return this.checkNotation(input, { ...reading, decimal }, report);
+    }
+    this.#refuse(input.name, objection);
+    if (objection !== null || !dates.has('evident') || dates.has('unclear')) return reading;
     // With readable times, the `where` of a total may select further amounts.
     return this.checkNotation(input, { ...reading, hasEvidentDates: true }, report);
   }

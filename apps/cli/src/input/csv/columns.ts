@@ -142,7 +142,7 @@ export class Columns {
     const isFilter = this.#filters.includes(name);
     // As text, 1,250 or WAHR would fail the condition that it meets, and no invoice would notice.
     if (isFilter && (isNumber || type.types.includes('boolean'))) return { error, concernsFile: needsMark };
-    if (!type.allowsText) return { error };
+    if (!type.allowsText) return { error, needsMark };
     if (isFilter || isNumber) this.#note(`text in ${name}`, line, `stored as text: ${quoted(cell)} ${error}`);
     return asText;
   }
