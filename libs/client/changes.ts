@@ -48,13 +48,14 @@ export async function* changesOf(
   stream: string,
   kind: string,
   options: ChangesOptions,
-  /** Is called for each response without a change. With it, the first request does not wait for a change. */
-  onUnchanged?: () => void,
+  /** With a list, the first request does not wait for a change, and later ones wait only if the list may. */
+  list?: { mayWait(): boolean; onUnchanged(): void },
 ): AsyncGenerator<ChangesPage, void, undefined> {
   const { prefix, limit, waitSecs = WAIT_SECS, signal } = options;
   const { clock, sleeper } = service.world;
-  let wait = onUnchanged ? 0 : waitSecs;
-  for (let { since } = options; ; wait = waitSecs) {
+  const nextWait = (): number => (list?.mayWait() === false ? 0 : waitSecs);
+  let wait = list ? 0 : waitSecs;
+  for (let { since } = options; ; wait = nextWait()) {
     const query = queryOf({ wait, prefix, limit, since });
     const path = `/v1/streams/${segment(stream)}/changes/${segment(kind)}?${query}`;
     const askedAtMs = clock.monotonic();
@@ -63,9 +64,9 @@ export async function* changesOf(
     const page: ChangesPage | null = await unlessAborted(reading, signal);
     if (page === null) return;
     if (page.next === since) {
-      onUnchanged?.();
+      list?.onUnchanged();
       const leftMs = POLL_MS - (clock.monotonic() - askedAtMs);
-      if (leftMs > 0 && wait === waitSecs) await sleeper.sleep(leftMs, signal);
+      if (leftMs > 0 && wait === nextWait()) await sleeper.sleep(leftMs, signal);
       continue;
     }
     yield page;

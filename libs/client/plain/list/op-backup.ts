@@ -22,7 +22,7 @@ const STORE = 'records';
 const TIMEOUT_MS = 10_000;
 
 /**
- * A copy of all streams' unsent ops in IndexedDB, because Chromium writes `localStorage` to disk up to a minute late.
+ * A copy of all streams' unsent ops in IndexedDB, because Chromium writes `localStorage` to disk minutes late.
  * A restored op may have been pushed already. The relay then drops it by its id.
  */
 export class OpBackup {
@@ -41,16 +41,16 @@ export class OpBackup {
   }
 
   /** Puts back the ops that the state has lost. Rejects if IndexedDB fails or the state is full. */
-  async restore(isWanted = (): boolean => true): Promise<void> {
+  async restore(isWanted = (): boolean => true, state = this.#state): Promise<void> {
     const records = await this.#transact((store) => store.getAll());
     if (records === null || !isWanted()) return;
     for (const { key, text } of records.result) {
-      this.#state[key] ??= text;
+      state[key] ??= text;
       this.#copied.set(key, text);
       // The next edit must win over this one.
       const writtenKey = `${this.#name}.written`;
       const lamport = BigInt((JSON.parse(text) as Op).lamport);
-      this.#state[writtenKey] = String(highest(lamport, BigInt(this.#state[writtenKey] ?? 0)));
+      state[writtenKey] = String(highest(lamport, BigInt(state[writtenKey] ?? 0)));
     }
   }
 

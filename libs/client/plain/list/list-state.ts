@@ -1,0 +1,78 @@
+import { saved, type State } from '../kept-ops.ts';
+import { withoutValue } from './refusals.ts';
+
+/** A tab gets no `storage` event for its own writes, so its lists notify each other. */
+export const watchers = new Set<() => void>();
+export const notifyLists = (): void => watchers.forEach((onChange) => onChange());
+
+/**
+ * The state as the lists of one stream use it. Beside the keys of writers it has:
+ *
+ * - `NAME.list:["STREAM","KIND"]`: the cached documents. An empty text means that a list of this kind has no cache, but
+ *   may still need its pushed ops.
+ * - `NAME.list.refused:"STREAM".ID`: a refused edit. The `clearLists` of earlier releases removes this key too.
+ * - `NAME.signOuts`: how often the state was cleared.
+ */
+export class ListState {
+  /** The state for edits and what becomes of them. A write makes room if it must, and is ignored after a sign-out. */
+  readonly edits: State;
+  readonly refusalPrefix: string;
+  readonly #state: State;
+  readonly #name: string;
+  readonly #stream: string;
+  readonly #signOuts: string | undefined;
+
+  constructor(state: State, name: string, stream: string) {
+    this.#state = state;
+    this.#name = name;
+    this.#stream = stream;
+    this.#signOuts = state[`${name}.signOuts`];
+    this.refusalPrefix = `${name}.list.refused:${JSON.stringify(stream)}.`;
+    this.edits = new Proxy(state, {
+      set: (_, key: string, text: string) => {
+        if (!this.isSignedOut) this.#write(key, text);
+        return true;
+      },
+      deleteProperty: (_, key: string) => this.isSignedOut || delete state[key],
+    });
+  }
+
+  get isSignedOut(): boolean {
+    return this.#state[`${this.#name}.signOuts`] !== this.#signOuts;
+  }
+
+  cacheKeyOf(kind: string): string {
+    return `${this.#name}.list:${JSON.stringify([this.#stream, kind])}`;
+  }
+
+  /** If the text does not fit in any case, this throws, and puts back what it has evicted. */
+  #write(key: string, text: string): void {
+    const state = this.#state;
+    try {
+      state[key] = text;
+    } catch (error) {
+      const evicted = new Map<string, string>();
+      for (const { key: other, shrink } of this.#listEvictions()) {
+        const before = state[other];
+        if (!before || !saved(state, other, shrink(before))) continue;
+        if (saved(state, key, text)) return;
+        evicted.set(other, before);
+      }
+      for (const [other, before] of evicted) saved(state, other, before);
+      throw error;
+    }
+  }
+
+  /** The values of refused edits go first, then the caches of other streams, and then those of this stream. */
+  #listEvictions(): { readonly key: string; readonly shrink: (text: string) => string }[] {
+    const keys = Object.keys(this.#state);
+    const refusals = keys.filter((key) => key.startsWith(`${this.#name}.list.refused:"`));
+    const caches = keys.filter((key) => key.startsWith(`${this.#name}.list:["`));
+    const ownPrefix = `${this.#name}.list:[${JSON.stringify(this.#stream)},`;
+    caches.sort((a, b) => Number(a.startsWith(ownPrefix)) - Number(b.startsWith(ownPrefix)));
+    return [
+      ...refusals.map((key) => ({ key, shrink: withoutValue })),
+      ...caches.map((key) => ({ key, shrink: () => '' })),
+    ];
+  }
+}

@@ -1,0 +1,52 @@
+import { compareUtf8 } from '@tidemark/kernel';
+import { printError } from '../../world.ts';
+import type { Pushed } from '../writer.ts';
+
+export interface ListSnapshot<Fields = Record<string, unknown>> {
+  /** The fields by id, in the UTF-8 order of the ids, with this device's edits applied. */
+  readonly documents: ReadonlyMap<string, Readonly<Partial<Fields>>>;
+  /** Whether the documents have been loaded, now or on an earlier visit. Until then an empty list means nothing. */
+  readonly isLoaded: boolean;
+  /** Why the documents of a table may be wrong or incomplete, such as a misspelt total. Checked at each connect. */
+  readonly warning: string | null;
+  /** `offline`: the last push or read failed, and is being retried. `closed` follows `close` and `clearLists`. */
+  readonly connection: 'connecting' | 'online' | 'offline' | 'closed';
+  /** How many edits of the stream the relay has not confirmed, including those of other tabs and kinds. */
+  readonly unsent: number;
+  /**
+   * The edits that the relay will never accept, of this kind or pushed by this list. They have been undone. The `value`
+   * of an op is null if the storage had no room for it.
+   */
+  readonly refused: Pushed['refused'];
+  /** What is failing now. A failed request is a ServiceError. */
+  readonly errors: { readonly push: Error | null; readonly read: Error | null; readonly storage: Error | null };
+}
+
+/** Holds the snapshot of a list, and calls its listeners when the content changes. */
+export class Snapshots<Fields> {
+  /** Set by the first `publish`. */
+  current!: ListSnapshot<Fields>;
+  readonly listeners = new Set<(snapshot: ListSnapshot<Fields>) => void>();
+  #text = '';
+
+  publish(snapshot: ListSnapshot<Fields>): void {
+    const text = serialize(snapshot);
+    if (text === this.#text) return;
+    this.current = snapshot;
+    this.#text = text;
+    for (const listener of Array.from(this.listeners)) {
+      try {
+        listener(this.current);
+      } catch (error) {
+        printError(error);
+      }
+    }
+  }
+}
+
+/** Snapshots with the same text are equal. The order of a document's fields does not count. */
+function serialize({ documents, refused, errors, ...status }: ListSnapshot<object>): string {
+  const fields = [...documents.values()].map((values) => Object.entries(values).sort(([a], [b]) => compareUtf8(a, b)));
+  const messages = Object.values(errors).map((error) => error?.message);
+  return JSON.stringify([status, [...documents.keys()], fields, refused.map(({ op }) => op.opId), messages]);
+}

@@ -1,0 +1,144 @@
+// Pages with many lists, a paste, a full storage, and a tab of the previous release, in Chromium over HTTP/1.1.
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { createServer, request } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import path from 'node:path';
+import { LAST_RELEASE } from '@tidemark/tools-services';
+import { Application, type BrowserContext, type Page, sharedBrowser } from '../testing/application.ts';
+import { Deployment, untilPasses } from '../testing/deployment.ts';
+import { buildRelease, current } from '../testing/release.ts';
+import { buildServices } from '../testing/service-process.ts';
+
+jest.setTimeout(300_000);
+
+const site = new Deployment(null, current);
+const withBrowser = sharedBrowser();
+const clients: Record<string, string> = {};
+/** The paths that were requested with a wait. */
+const longPolls = new Set<string>();
+let application: Application;
+
+const gateway = createServer((incoming, response) => {
+  const [, name = '', route = ''] = /^\/(\w*)(.*)/.exec(incoming.url!)!;
+  const folder = clients[name];
+  if (folder) return void response.setHeader('content-type', 'text/javascript').end(readFileSync(folder + route));
+  if (name !== 'relay' && name !== 'fold') return void response.setHeader('content-type', 'text/html').end('<p>Lists');
+  if (/wait=[1-9]/.test(route)) longPolls.add(route.split('?')[0]!);
+  const { method, headers } = incoming;
+  const outgoing = request(site.urls[name] + route, { method, headers }, (upstream) =>
+    upstream.pipe(response.writeHead(upstream.statusCode!, upstream.headers)),
+  );
+  incoming.pipe(outgoing).on('error', () => response.destroy());
+});
+
+beforeAll(async () => {
+  application = await Application.create();
+  clients.current = path.join(application.folder, 'node_modules/@tidemark/client');
+  clients.released = path.join(await buildRelease(LAST_RELEASE), 'client');
+  await buildServices();
+  site.set({ TIDEMARK_DATA: site.path('data') });
+  await site.start(['relay', 'fold-worker']);
+  await once(gateway.listen(0, '127.0.0.1'), 'listening');
+});
+afterAll(async () => {
+  gateway.close().closeAllConnections();
+  application?.remove();
+  await site.remove();
+});
+
+function deviceTest(title: string, work: (device: BrowserContext) => Promise<void>) {
+  test(title, () => withBrowser(title, async (browser) => work(await browser.newContext())));
+}
+
+async function openTab(device: BrowserContext, module = '/current/index.js') {
+  const page = await device.newPage();
+  await page.goto(`http://127.0.0.1:${(gateway.address() as AddressInfo).port}/`);
+  await page.evaluate(`import('${module}').then((client) => void Object.assign(window, client, {
+    isOffline: false,
+    idsOf: (list) => [...list.getSnapshot().documents.keys()].join(),
+    openList: (stream, state = localStorage) => liveList({
+      relayUrl: origin + '/relay', foldUrl: origin + '/fold', stream, kind: 'item', state,
+      fetch: async (url, init) => {
+        if (isOffline) throw new TypeError('no network');
+        return init.body?.includes('huge') ? new Response('', { status: 413 }) : fetch(url, init);
+      },
+    }),
+  }))`);
+  return page;
+}
+
+const becomes = (page: Page, expression: string, value: unknown) =>
+  untilPasses(async () => expect(await page.evaluate(expression)).toEqual(value));
+const allFolded = (page: Page) =>
+  becomes(page, 'Object.keys(localStorage).some((key) => /op:|pushed:/.test(key))', false);
+
+deviceTest('only three of thirteen lists hold a connection, and all load, save and follow', async (device) => {
+  const page = await openTab(device);
+  await page.evaluate(`lists = Array.from({ length: 13 }, (_, nth) => openList('many' + nth))`);
+  await becomes(page, 'lists.every((list) => list.getSnapshot().isLoaded)', true);
+  await page.evaluate(`openList('many12', {}).set('a', 'title', 'Tea')`);
+  await becomes(page, 'idsOf(lists[12])', 'a');
+  expect(longPolls.size).toBe(3);
+  await page.evaluate('lists.slice(0, 12).forEach((list) => list.close())');
+  await untilPasses(async () => expect(longPolls).toContain('/v1/streams/many12/changes/item'));
+});
+
+deviceTest('a paste of 500 items causes few snapshots and transactions, and close backs it up', async (device) => {
+  const page = await openTab(device);
+  await page.evaluate(`
+    isOffline = true;
+    counts = { snapshots: 0, transactions: 0, completed: 0 };
+    const { transaction } = IDBDatabase.prototype;
+    IDBDatabase.prototype.transaction = function (...args) {
+      counts.transactions++;
+      return Object.assign(transaction.apply(this, args), { oncomplete: () => counts.completed++ });
+    };
+    list = openList('paste');
+    list.subscribe(() => counts.snapshots++);
+    for (let nth = 0; nth < 500; nth++) list.set('line' + nth, 'title', 'Tea');
+    list.close();`);
+  await becomes(page, 'counts.completed > 0 && counts.completed === counts.transactions', true);
+  await page.evaluate(`localStorage.clear(); list = openList('paste')`);
+  await becomes(page, '[list.getSnapshot().unsent, list.getSnapshot().errors.storage]', [500, null]);
+  expect(await page.evaluate('Math.max(counts.snapshots, counts.transactions)')).toBeLessThanOrEqual(20);
+});
+
+deviceTest('the cache of a closed list gives way to offline edits, but not to one that cannot fit', async (device) => {
+  const page = await openTab(device);
+  await page.evaluate(`list = openList('closed'); list.set('a', 'text', 'x'.repeat(500_000))`);
+  await allFolded(page);
+  await page.evaluate(`
+    list.close();
+    isOffline = true;
+    localStorage.fill = '';
+    for (let size = 2 ** 23; size > 1000; size /= 2) try { localStorage.fill += 'x'.repeat(size); } catch {}
+    list = openList('notes');`);
+  await expect(page.evaluate(`list.set('a', 'text', 'x'.repeat(6_000_000))`)).rejects.toThrow('quota');
+  expect(await page.evaluate(`idsOf(openList('closed'))`)).toBe('a');
+  await page.evaluate(`
+    list.set('a', 'text', 'x'.repeat(7000));
+    for (let nth = 0; nth < 300; nth++) list.set('line' + nth, 'done', true);`);
+  expect(await page.evaluate(`[list.getSnapshot().unsent, openList('closed').getSnapshot().isLoaded]`)).toEqual([
+    301,
+    false,
+  ]);
+});
+
+deviceTest('a tab shares the cache, the edits and the sign-out with one of the previous release', async (device) => {
+  const old = await openTab(device, '/released/plain.js');
+  await old.evaluate(`list = openList('mixed'); list.set('a', 'title', 'Tea')`);
+  await allFolded(old);
+  await old.evaluate(`isOffline = true; list.set('b', 'title', 'Milk')`);
+  const page = await openTab(device);
+  await page.evaluate(`isOffline = true; list = openList('mixed')`);
+  await becomes(page, 'idsOf(list)', 'a,b');
+  await page.evaluate(`list.set('c', 'title', 'Salt'); list.set('d', 'title', 'huge'); isOffline = false`);
+  await allFolded(page);
+  await becomes(page, '[idsOf(list), list.getSnapshot().refused.length]', ['a,b,c', 1]);
+  await becomes(old, 'list.getSnapshot().unsent', 0);
+  await old.evaluate('isOffline = false');
+  await becomes(old, 'idsOf(list)', 'a,b,c');
+  await old.evaluate('clearLists({ state: localStorage, discardUnsent: true })');
+  await becomes(page, '[list.getSnapshot().connection, Object.keys(localStorage)]', ['closed', ['tidemark.signOuts']]);
+});
