@@ -12,7 +12,7 @@ export { type AboveHead, type Loss, PullService, type PullServiceOptions } from 
 export { type HeadDiffers, type Pushed, PushService, StreamWriter, type StreamWriterOptions } from './push.ts';
 export { type EventLog, withAppend } from './stream-intake.ts';
 export { Wakeups, type WakeupsOptions, wakingAppends } from './wakeups.ts';
-export type { Webhook } from './webhooks/delivery.ts';
+export type { Webhook } from './webhooks/entry.ts';
 export type { WebhookRequest } from './webhooks/request.ts';
 export type { Reply } from './webhooks/settle.ts';
 export { Webhooks, type WebhooksOptions } from './webhooks/webhooks.ts';

@@ -6,6 +6,8 @@ interface Schedule {
   /** On the monotonic clock. */
   triedMs: number;
   pauseMs: number;
+  /** The share of the pause to leave out. Otherwise the same events always follow one that crashes the handler. */
+  jitter: number;
   /** Whether the receiver has accepted any request since the event was parked. */
   hasSeenSuccess: boolean;
 }
@@ -38,7 +40,7 @@ export class ParkedRetries {
     for (const batch of parked) {
       const schedule = this.#schedules.get(batch.id) ?? this.#createSchedule(batch);
       schedules.set(batch.id, schedule);
-      const dueMs = schedule.triedMs + schedule.pauseMs;
+      const dueMs = schedule.triedMs + schedule.pauseMs * (1 - schedule.jitter);
       if (next === null || dueMs < next.dueMs) next = { batch, dueMs };
     }
     this.#schedules = schedules;
@@ -54,6 +56,7 @@ export class ParkedRetries {
     const schedule = this.#schedules.get(id);
     if (schedule === undefined) return;
     schedule.triedMs = nowMs;
+    schedule.jitter = this.#runtime.random.fraction() / 2;
     schedule.pauseMs = Math.min(2 * schedule.pauseMs, PAUSE_MS_MAX);
   }
 
@@ -84,6 +87,6 @@ export class ParkedRetries {
   #createSchedule({ atMs }: ParkedBatch): Schedule {
     const { clock } = this.#runtime;
     const ageMs = Math.max(0, clock.now() - atMs);
-    return { triedMs: clock.monotonic() - ageMs, pauseMs: PAUSE_MS_FIRST, hasSeenSuccess: false };
+    return { triedMs: clock.monotonic() - ageMs, pauseMs: PAUSE_MS_FIRST, jitter: 0, hasSeenSuccess: false };
   }
 }

@@ -8,7 +8,7 @@ import { parseWhere, placeOf } from '@tidemark/views';
 import type { Op } from '@tidemark/wire';
 import { Consumers } from '../consumers/consumers.ts';
 import { TableConsumers } from '../consumers/table-consumers.ts';
-import type { Webhook } from './delivery.ts';
+import type { Webhook } from './entry.ts';
 import { askedPauseMs, pauseMs, type Reply } from './settle.ts';
 import { Webhooks } from './webhooks.ts';
 
@@ -19,7 +19,7 @@ const status = (code: number, retryAfter?: string): Reply => ({ kind: 'answered'
 /** Relays on one log, whose receivers answer what `reply` returns. */
 class Site {
   readonly time = new ManualTime();
-  readonly random = new SeededRandom(1);
+  random = new SeededRandom(1);
   readonly log = new MemoryOpStore();
   readonly store = new MemoryConsumerStore();
   readonly hold = { reason: null as string | null, refresh: async () => {} };
@@ -595,20 +595,21 @@ describe('CON-9: without strict order', () => {
     await site.start(UNORDERED);
     await site.pass(11_100);
     const pauses = times.slice(3).map((time, at) => time - times[at + 2]!);
-    expect(pauses).toEqual([30, 60, 120, 240, 480, 960, 1920, 3600, 3600]);
+    const shares = [30, 60, 120, 240, 480, 960, 1920, 3600, 3600].map((longest, at) => pauses[at]! / longest);
+    expect(shares.filter((share) => share >= 0.5 && share <= 1)).toEqual(shares);
   });
 
   test.each([401, 403, 408, 429, 502, 503, 504, 308])('a %d for all events parks nothing', async (code) => {
     const { site } = await withHandler(2, () => code);
     await site.start(UNORDERED);
     await site.pass(60);
-    const tried = [401, 403, 502, 504].includes(code) ? [1, 2] : [1];
+    const tried = [401, 403, 502, 503, 504].includes(code) ? [1, 2] : [1];
     expect([new Set(site.sent().flat()), (await site.row()).parked]).toEqual([new Set(tried), []]);
   });
 
   const TIMEOUT: Reply = { kind: 'unanswered', reason: 'slow', cause: 'timeout' };
 
-  test.each([...[401, 403, 502, 504].map((code) => status(code)), LOST, TIMEOUT])(
+  test.each([...[401, 403, 501, 502, 503, 504, 520].map((code) => status(code)), LOST, TIMEOUT])(
     'CON-4, CON-5: later events pass ten that get %j, which are retried under their ids',
     async (reply) => {
       const { site, accepted } = await withHandler(13, () => 200);
@@ -626,9 +627,13 @@ describe('CON-9: without strict order', () => {
     },
   );
 
-  test.each([11, 20])('CON-4: while %d of 20 events get a 502, none is parked, and the order holds', async (count) => {
+  test.each([
+    [11, 502],
+    [20, 502],
+    [20, 503],
+  ])('CON-4: while %d of 20 events get a %d, none is parked, and the order holds', async (count, code) => {
     let isBroken = true;
-    const { site, accepted } = await withHandler(20, (n) => (isBroken && n <= count ? 502 : 200));
+    const { site, accepted } = await withHandler(20, (n) => (isBroken && n <= count ? code : 200));
     await site.start(UNORDERED);
     await site.pass(100);
     expect(await site.row()).toMatchObject({ cursor: 0n, parked: [] });
@@ -642,12 +647,14 @@ describe('CON-9: without strict order', () => {
     [status(502), false],
     [TIMEOUT, false],
     [status(502, '1'), true],
+    [status(503, '1'), true],
+    [status(429), true],
     [DOWN, true],
   ])('CON-4: no event passes one that gets %j; unordered: %s', async (reply, isUnordered) => {
     const { site } = await withHandler(2, () => 200);
     site.reply = () => reply;
     await site.start({ ...UNORDERED, isUnordered });
-    await site.pass(30);
+    await site.pass(600);
     expect(new Set(site.sent().flat())).toEqual(new Set([1]));
   });
 
@@ -674,6 +681,74 @@ describe('CON-9: without strict order', () => {
     await site.start({ ...UNORDERED, parkOn: [422] });
     await site.pass(20);
     expect([accepted, await site.row()]).toMatchObject([[], { cursor: 99n }]);
+  });
+
+  test.each([
+    [100, status(401), /returned 401, and 100 events .*limit is 100.*"except".*consumers drop/],
+    [100, TIMEOUT, /^slow, and 100 events .*limit is 100.*"except".*consumers drop/],
+    [99, status(401), /returned 401, and 99 events .*limit is 100.*"except".*consumers drop/],
+    [0, status(502), /^the receiver returned 502$/],
+  ])('with %d events parked, the failure after %j is %s', async (parked, reply, reason) => {
+    const { site } = await withHandler(102, () => 200);
+    site.reply = ([n]) => (n! <= parked ? status(422) : reply);
+    await site.start({ ...UNORDERED, parkOn: [422] });
+    await site.pass(20);
+    expect(await site.row()).toMatchObject(failing(reason));
+  });
+
+  describe.each([
+    ['directly', LOST, DOWN],
+    ['behind a gateway', status(502), status(502)],
+  ])('a handler that needs 12 seconds to restart, %s,', (_, crashed, restarting) => {
+    async function withCrashes(count: number, fatal: number[], seed = 1) {
+      const { site, accepted } = await withHandler(count, () => 200);
+      const accept = site.reply;
+      let upAtMs = 0;
+      site.random = new SeededRandom(seed);
+      site.reply = (seqs, url) => {
+        if (site.time.now() < upAtMs) return restarting;
+        if (!fatal.includes(seqs[0]!)) return accept(seqs, url);
+        upAtMs = site.time.now() + 12_000;
+        return crashed;
+      };
+      return { site, missing: () => upTo(count).filter((n) => !accepted.includes(n)) };
+    }
+
+    test.each([[[3]], [[3, 4]], [[19]]])('gets the other events within 10 minutes if %j crash it', async (fatal) => {
+      for (const seed of upTo(5)) {
+        const { site, missing } = await withCrashes(20, fatal, seed);
+        await site.start(UNORDERED);
+        await site.pass(600);
+        expect(missing()).toEqual(fatal);
+      }
+    });
+
+    test.each(upTo(5))(
+      'gets the events that are parked beside a fatal one within 25 minutes: seed %d',
+      async (seed) => {
+        const { site, missing } = await withCrashes(6, [1], seed);
+        const handler = site.reply;
+        site.reply = () => status(500);
+        await site.start(UNORDERED);
+        await site.pass(20);
+        site.reply = handler;
+        await site.pass(1500);
+        expect(missing()).toEqual([1]);
+      },
+    );
+
+    test('is waited for by a relay that keeps its lease, and stops at once', async () => {
+      const { site } = await withCrashes(3, [1, 2]);
+      const relay = await site.start(UNORDERED);
+      const { holder } = await site.row();
+      await site.start(UNORDERED);
+      while ((await site.row()).failure?.attempts !== 9) await site.pass(1);
+      site.sent();
+      await site.pass(29);
+      expect((await site.row()).holder?.worker).toBe(holder!.worker);
+      await relay.stop();
+      expect(site.sent()).toEqual([[2]]);
+    });
   });
 
   test('a refusal delays the others only briefly, also after an outage and with Retry-After', async () => {

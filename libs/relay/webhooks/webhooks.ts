@@ -11,7 +11,8 @@ import {
 } from '@tidemark/op-store';
 import { parseLayoutName } from '@tidemark/wire';
 import { MISSING_FIELD } from '@tidemark/wire/checks';
-import { Delivery, type DeliveryParts, type Webhook, type WebhookRow } from './delivery.ts';
+import { Delivery, type DeliveryParts, type WebhookRow } from './delivery.ts';
+import type { Webhook } from './entry.ts';
 
 export interface WebhooksOptions extends DeliveryParts {
   readonly opStore: DeliveryParts['opStore'] & Pick<OpStore, 'ends'>;

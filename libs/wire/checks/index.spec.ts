@@ -41,6 +41,7 @@ const found = (change: Partial<Facts>): string[] =>
 
 test.each<[RegExp, Partial<Facts>]>([
   [/^warning TidemarkConsumerStalled: the webhook crm of acme.events has 3 ops .* 500/, row({ failure })],
+  [/^note .* has 1,?000 ops waiting -> .*respond sooner/, row({ lag: 1000n })],
   [/^warning .* no relay sends them -> .*RELAY_WEBHOOKS_FILE/, row({ holder: null, failure })],
   [
     /crm of 0.t has 6 ops waiting.*remove 0.t crm$/,

@@ -126,6 +126,20 @@ const TIMES: readonly { alert: string; series: Record<string, string>; quiet: nu
     quiet: 5,
     firing: 15,
   },
+  // A consumer that moves, but falls behind.
+  {
+    alert: 'TidemarkConsumerStalled',
+    series: { tidemark_consumer_cursor: '0+30x20', tidemark_consumer_lag_ops: '2000-30x20' },
+    quiet: 14,
+    firing: 15,
+  },
+  // One that keeps up for an hour, although its lag is never 0, and then gets a large backlog.
+  {
+    alert: 'TidemarkConsumerStalled',
+    series: { tidemark_consumer_cursor: '0+1000x80', tidemark_consumer_lag_ops: '2000x59 50000x20' },
+    quiet: 74,
+    firing: 75,
+  },
   { alert: 'TidemarkServiceWarning', series: { tidemark_warnings: '0 1x9' }, quiet: 5, firing: 6 },
   {
     alert: 'TidemarkSignaturesRefused',

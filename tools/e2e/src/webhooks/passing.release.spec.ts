@@ -69,6 +69,35 @@ test("CON-4: a workspace that Slack's Bolt does not know delays no other", async
   expect(lines).toEqual(['listening', ...ids.filter((id) => id !== 'Ev3'), 'Ev3']);
 });
 
+const CRASHING_HANDLER = `
+  require('node:http').createServer(async (request, response) => {
+    const { id } = await require('node:stream/consumers').json(request);
+    if (id === 'evt_3') throw new Error('a bug that ends the process');
+    process.stdout.write(id + '\\n', () => response.end());
+  }).listen(process.argv[1], '127.0.0.1');`;
+
+test('CON-4: a handler whose process exits at one event, and is restarted, gets the others', async () => {
+  await addWebhook('stripe');
+  const handled: string[] = [];
+  const ending = new AbortController();
+  const supervise = () => {
+    const handler = spawn(process.execPath, ['--eval', CRASHING_HANDLER, String(port)], {
+      stdio: ['ignore', 'pipe', 'ignore'],
+    });
+    createInterface(handler.stdout).on('line', (line) => handled.push(line));
+    handler.on('exit', () => ending.signal.aborted || supervise());
+    ending.signal.onabort = () => handler.kill();
+  };
+  supervise();
+  using _supervisor = { [Symbol.dispose]: () => ending.abort() };
+  await site.start(['relay', 'ingest']);
+  const ids = Array.from({ length: 20 }, (_, at) => `evt_${at + 1}`);
+  await ingest(ids.map((id) => ({ id })));
+  await until(() => handled.length === 19, 200);
+  expect(new Set(handled)).toEqual(new Set(ids.filter((id) => id !== 'evt_3')));
+  await untilRow({ cursor: 20, parked: [{ last: 3, status: 0 }] });
+});
+
 test('CON-3, CON-5: a kill before the parking loses no event, and the previous release sends the parked one', async () => {
   await addWebhook('stripe');
   const handled: { id: string; requestId: unknown }[] = [];

@@ -61,12 +61,17 @@ groups:
           runbook_url: docs/operating/alerts.md#tidemarkretentionbehind
 
       - alert: TidemarkConsumerStalled
-        expr: max by (namespace, stream, consumer) (tidemark_consumer_stalled_seconds) > 10 * 60
+        # The second part finds a cursor that moves, but is still below the head of ten minutes ago.
+        expr: |
+          max by (namespace, stream, consumer) (tidemark_consumer_stalled_seconds) > 10 * 60
+          or
+          max by (namespace, stream, consumer) (tidemark_consumer_cursor and tidemark_consumer_lag_ops > 0)
+            < max by (namespace, stream, consumer) (tidemark_consumer_cursor offset 10m + tidemark_consumer_lag_ops offset 10m)
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.consumer }} of {{ $labels.stream }} has a backlog, and has not advanced for {{ $value | humanizeDuration }}.'
+          summary: '{{ $labels.consumer }} of {{ $labels.stream }} has stopped, or is more than 10 minutes behind.'
           runbook_url: docs/operating/alerts.md#tidemarkconsumerstalled
 
       - alert: TidemarkWebhookParked
