@@ -7,8 +7,11 @@ kind: PersistentVolumeClaim
 metadata:
   name: {{ .name }}
   labels: {{- include "tidemark.labels" (dict "root" $ "component" .component) | nindent 4 }}
-  # `helm uninstall` leaves the data alone.
-  annotations: { helm.sh/resource-policy: keep }
+  # These tell Helm, Argo CD and Flux not to delete the data.
+  annotations:
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   accessModes: {{ toJson $model.values.persistence.accessModes }}
   {{- /* An empty one has a meaning: a volume that already exists. */}}

@@ -69,6 +69,9 @@ metadata:
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: all
     app.kubernetes.io/version: 0.9.0-dev
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   accessModes:
     - ReadWriteOnce
