@@ -40,6 +40,11 @@ export class KeptOps {
     return inOrder(this.#read<Op>('op', stream).map(([, op]) => op));
   }
 
+  /** The ids of `waiting`, for which no op is read. */
+  waitingIds(stream: Stream): Set<string> {
+    return new Set(this.#keys('op', stream).map(idIn));
+  }
+
   /** How many ops wait for other streams. */
   countElsewhere(stream: string): number {
     return this.#keys('op', null).filter((key) => !this.#isOf(key, 'op', stream)).length;

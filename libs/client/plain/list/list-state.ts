@@ -1,4 +1,4 @@
-import { saved, type State } from '../kept-ops.ts';
+import { KeptOps, saved, type State } from '../kept-ops.ts';
 import { withoutValue } from './refusals.ts';
 
 /** A tab gets no `storage` event for its own writes, so its lists notify each other. */
@@ -39,6 +39,10 @@ export class ListState {
 
   get isSignedOut(): boolean {
     return this.#state[`${this.#name}.signOuts`] !== this.#signOuts;
+  }
+
+  readUnsentIds(): Set<string> {
+    return new KeptOps(this.#state, this.#name).waitingIds(this.#stream);
   }
 
   cacheKeyOf(kind: string): string {

@@ -33,9 +33,9 @@ export class Pusher {
   async run(): Promise<void> {
     if (this.#isRunning) return;
     this.#isRunning = true;
-    const { writer, signal, checkOpen, update } = this.#options;
+    const { state, signal, checkOpen, update } = this.#options;
     let failures = 0;
-    while (checkOpen() && writer.unpushed.length > 0) {
+    while (checkOpen() && state.readUnsentIds().size > 0) {
       this.error = await this.#push(this.#relay, signal).catch((thrown: Error) => thrown);
       update();
       if (this.error !== null) await waitToRetry(this.#world, this.error, failures++, signal);
@@ -69,9 +69,9 @@ export class Pusher {
 
   async #push(relay: RelayClient, signal: AbortSignal): Promise<Error | null> {
     const { writer, state, refusals } = this.#options;
-    const { refused, error } = await writer.push(relay, undefined, { signal });
-    if (state.isSignedOut) return error;
-    const unsent = new Set(writer.unpushed.map(({ opId }) => opId));
+    const { stored, refused, error } = await writer.push(relay, undefined, { signal });
+    if (state.isSignedOut || (stored === 0 && refused.length === 0)) return error;
+    const unsent = state.readUnsentIds();
     for (const refusal of refused) {
       writer.drop(refusal.op);
       // Another list may have pushed the op too, and its refusal may be dismissed already.
