@@ -13,12 +13,15 @@ const list = liveList({
 
 list.subscribe(render);
 render(list.getSnapshot());
+document.addEventListener('visibilitychange', () => render(list.getSnapshot()));
 
 function render(snapshot) {
   // A tick that was made after a deletion leaves a document without a title.
   const items = new Map([...snapshot.documents].filter(([, { title }]) => typeof title === 'string'));
   show(items, { unsaved: snapshot.unsent, problem: problemOf(snapshot) }, { set: list.set, remove: list.delete });
-  for (const { op, error } of snapshot.refused) alert(`This cannot be saved: ${op.value} (${error.message})`);
+  if (document.hidden) return;
+  for (const { op, error } of snapshot.refused)
+    alert(`This cannot be saved: ${op.value ?? op.field} (${error.message})`);
   if (snapshot.refused.length > 0) list.dismissRefused();
 }
 

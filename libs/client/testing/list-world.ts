@@ -65,7 +65,8 @@ export class ListWorld {
     while (since === String(folded().length) && this.time.now() < endMs && !init?.signal?.aborted)
       await this.time.sleep(50);
     init?.signal?.throwIfAborted();
-    return Response.json(pageOf(folded(), pathname.split('/').at(-1), since === null));
+    const reset = since === null || Number(since) > this.log.length;
+    return Response.json(pageOf(folded(), pathname.split('/').at(-1), reset));
   };
 
   [Symbol.dispose](): void {

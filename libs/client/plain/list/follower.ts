@@ -54,6 +54,10 @@ export class Follower {
       // A list that polls would otherwise build the same snapshot every second.
       if (mayWait() || !this.hasConnected || this.error !== null) this.#onCurrent();
     };
+    // The cursor must be that of the shown documents, so that the fold-worker can tell if they are from another log.
+    const newest = cache.readNewest();
+    if (newest !== cache.current) this.warning = newest.warning ?? null;
+    cache.current = newest;
     const options = { since: cache.current.next, signal };
     const pages: ChangesPage[] = [];
     if (options.since !== null) await this.#readWarning();

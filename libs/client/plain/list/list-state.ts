@@ -56,27 +56,30 @@ export class ListState {
       state[key] = text;
     } catch (error) {
       const evicted = new Map<string, string>();
-      for (const { key: other, shrink } of this.#listEvictions()) {
+      for (const other of this.#listEvictable()) {
         const before = state[other];
-        if (!before || !saved(state, other, shrink(before))) continue;
-        if (saved(state, key, text)) return;
+        if (!before) continue;
         evicted.set(other, before);
+        this.#evict(other, before);
+        if (saved(state, key, text)) return;
       }
       for (const [other, before] of evicted) saved(state, other, before);
       throw error;
     }
   }
 
-  /** The values of refused edits go first, then the caches of other streams, and then those of this stream. */
-  #listEvictions(): { readonly key: string; readonly shrink: (text: string) => string }[] {
+  /** Refused values go first, and this stream last. A cache goes before its pushed ops, or it would show old values. */
+  #listEvictable(): string[] {
     const keys = Object.keys(this.#state);
-    const refusals = keys.filter((key) => key.startsWith(`${this.#name}.list.refused:"`));
-    const caches = keys.filter((key) => key.startsWith(`${this.#name}.list:["`));
-    const ownPrefix = `${this.#name}.list:[${JSON.stringify(this.#stream)},`;
-    caches.sort((a, b) => Number(a.startsWith(ownPrefix)) - Number(b.startsWith(ownPrefix)));
-    return [
-      ...refusals.map((key) => ({ key, shrink: withoutValue })),
-      ...caches.map((key) => ({ key, shrink: () => '' })),
-    ];
+    const withPrefix = (prefix: string): string[] => keys.filter((key) => key.startsWith(`${this.#name}.${prefix}`));
+    const stream = JSON.stringify(this.#stream);
+    const own = new Set([`list:[${stream},`, `pushed:${stream}.`].flatMap(withPrefix));
+    const others = ['list.refused:"', 'list:["', 'pushed:"'].flatMap(withPrefix).filter((key) => !own.has(key));
+    return [...others, ...own];
+  }
+
+  #evict(key: string, text: string): void {
+    if (key.startsWith(`${this.#name}.pushed:`)) delete this.#state[key];
+    else saved(this.#state, key, key.startsWith(`${this.#name}.list:`) ? '' : withoutValue(text));
   }
 }

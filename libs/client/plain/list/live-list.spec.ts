@@ -128,6 +128,17 @@ describe('with a full storage', () => {
     expect(idsOf(world.open({ stream: 'other', fetch: noNetwork }))).toBe('unsent');
   });
 
+  test('the pushed edits of closed lists give way too', async () => {
+    const stored = world.log.length;
+    for (let nth = 0; nth < 10; nth++) {
+      const list = world.open({ stream: `notes${nth}` });
+      list.set('a', 'text', text(9000));
+      list.close();
+      await world.pass(100);
+    }
+    expect(world.log).toHaveLength(stored + 10);
+  });
+
   test('a value that can never fit costs no cache', () => {
     const before = { ...world.stored, 'tidemark.written': expect.any(String) };
     expect(() => openSlowList().set('b', 'text', text(50_000))).toThrow('full');
@@ -155,6 +166,20 @@ test('two edits reach subscribers at once, and a loop of 500 causes only a few s
   paste('b');
   expect(list.getSnapshot().documents.size).toBe(1000);
   expect(sizes.length).toBeLessThanOrEqual(20);
+});
+
+test('a list that shows the cache of another tab drops it when the log is replaced', async () => {
+  let network = noNetwork;
+  const list = world.open({ fetch: (url, init) => network(url, init) });
+  const other = world.open();
+  for (const id of ['a', 'b']) other.set(id, 'title', 'Tea');
+  await world.pass(5000);
+  other.close();
+  expect(idsOf(list)).toBe('a,b');
+  world.log.pop();
+  network = world.fetch;
+  await world.pass(10_000);
+  expect(idsOf(list)).toBe('a');
 });
 
 test('outside a browser, every list uses long polls', async () => {
