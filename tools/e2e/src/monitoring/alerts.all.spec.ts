@@ -133,6 +133,13 @@ const TIMES: readonly { alert: string; series: Record<string, string>; quiet: nu
     quiet: 14,
     firing: 15,
   },
+  // After a replay, the old head does not count.
+  {
+    alert: 'TidemarkConsumerStalled',
+    series: { tidemark_consumer_cursor: '5000x19 0+30x20', tidemark_consumer_lag_ops: '0x19 5000-30x20' },
+    quiet: 34,
+    firing: 36,
+  },
   // One that keeps up for an hour, although its lag is never 0, and then gets a large backlog.
   {
     alert: 'TidemarkConsumerStalled',

@@ -61,12 +61,14 @@ groups:
           runbook_url: docs/operating/alerts.md#tidemarkretentionbehind
 
       - alert: TidemarkConsumerStalled
-        # The second part finds a cursor that moves, but is still below the head of ten minutes ago.
+        # The second part finds a cursor that is still below the head of ten minutes ago, unless it was moved back.
         expr: |
           max by (namespace, stream, consumer) (tidemark_consumer_stalled_seconds) > 10 * 60
           or
-          max by (namespace, stream, consumer) (tidemark_consumer_cursor and tidemark_consumer_lag_ops > 0)
+          max by (namespace, stream, consumer) (tidemark_consumer_cursor)
             < max by (namespace, stream, consumer) (tidemark_consumer_cursor offset 10m + tidemark_consumer_lag_ops offset 10m)
+            and min by (namespace, stream, consumer) (tidemark_consumer_lag_ops) > 0
+            unless max by (namespace, stream, consumer) (resets(tidemark_consumer_cursor[11m])) > 0
         for: 5m
         labels:
           severity: warning
