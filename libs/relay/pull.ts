@@ -8,8 +8,6 @@ import type { Wakeups } from './wakeups.ts';
 
 export interface PullServiceOptions extends LiveTailOptions {
   readonly opStore: Pick<OpStore, 'read' | 'readEncoded' | 'head'>;
-  /** Confirms that a cursor is above the head, if `opStore` may read from a standby. */
-  readonly primary?: Pick<OpStore, 'head'> | undefined;
   readonly wakeups: Pick<Wakeups, 'wait' | 'generation' | 'listen'>;
   readonly layouts: Pick<Layouts, 'of'>;
   readonly clock: Clock;
@@ -202,16 +200,14 @@ export class PullService {
    * already; then the op at the cursor is still readable, and the cursor is right.
    */
   async #compareWithHead(stream: string, cursor: bigint): Promise<AboveHead | null> {
-    const { opStore, primary, timelines } = this.#options;
+    const { opStore, timelines } = this.#options;
     if (cursor <= 0n) return null;
     const head = await opStore.head(stream);
     if (cursor <= head) return null;
     await timelines?.refresh();
     if (cursor <= (timelines?.base ?? 0n)) return null;
     const { ops } = await opStore.read(stream, cursor - 1n, 1);
-    if (ops.some(({ seq }) => seq >= cursor)) return null;
-    const confirmed = (await primary?.head(stream)) ?? head;
-    return cursor <= confirmed ? null : { kind: 'above_head', head: confirmed };
+    return ops.some(({ seq }) => seq >= cursor) ? null : { kind: 'above_head', head };
   }
 }
 

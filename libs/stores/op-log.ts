@@ -9,6 +9,7 @@ import {
   type WriterStores,
 } from '@tidemark/op-store';
 import type { DynamodbLogOptions, DynamodbOptions, DynamoMetrics } from '@tidemark/op-store/dynamodb';
+import type { PostgresStores } from '@tidemark/op-store/postgres';
 import { dynamodbConfig } from '@tidemark/service-kit/settings';
 import { opLogFile } from './files.ts';
 import type { StoreParts } from './parts.ts';
@@ -34,8 +35,7 @@ export interface OpLog {
   readonly hasPacks?: boolean;
   /** Connections to Postgres that the broker may share. */
   readonly pool?: Pool;
-  /** On Postgres: the same log for reads that a standby may serve, whatever `needsPrimary` says. */
-  readonly orStandby?: Pick<OpLog, 'lifetime'> & { readonly opStore: IndexedOpStore };
+  readonly standby?: PostgresStores['standby'];
 }
 
 export interface WritableOpLog extends Omit<OpLog, 'transfer'>, WriterStores {

@@ -1,4 +1,4 @@
-import type { Logger, Runtime } from '@tidemark/kernel';
+import { type Clock, Fault, type Logger, type Runtime } from '@tidemark/kernel';
 import type { ServiceContext } from '@tidemark/service-kit';
 
 /** What a store gets from the process that opens it. */
@@ -10,6 +10,8 @@ export interface StoreParts extends Runtime {
   readonly reach: ServiceContext['reach'];
   /** While it returns true, the stores in Postgres read nothing from a standby (OPS-10). */
   readonly needsPrimary?: () => boolean;
+  /** See {@link pinServer}. */
+  readonly checkServer?: (server: string) => void;
   /** Set by commands, whose calls have no deadline: they wait while DynamoDB throttles them. */
   readonly isBulk?: boolean;
 }
@@ -20,4 +22,16 @@ export const withoutWaiting: StoreParts['reach'] = (_check, _setting, connect) =
 /** Returns parts whose stores never read from a Postgres standby. */
 export function onPrimary<Parts extends StoreParts>(parts: Parts): Parts {
   return { ...parts, needsPrimary: () => true };
+}
+
+const PIN_MS = 30_000;
+
+/** Returns a check that accepts the reads of only one Postgres server, until that has served none for 30 seconds. */
+export function pinServer(clock: Clock): (server: string) => void {
+  let pinned = { server: '', untilMs: -Infinity };
+  return (server) => {
+    if (server !== pinned.server && clock.monotonic() < pinned.untilMs)
+      throw new Fault('unavailable', 'Postgres has restarted, or DATABASE_URL leads to several servers: retry');
+    pinned = { server, untilMs: clock.monotonic() + PIN_MS };
+  };
 }

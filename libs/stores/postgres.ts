@@ -22,10 +22,10 @@ export interface PostgresConfig {
 /** The options of every adapter on Postgres. Throws `misconfigured` if no database is set. */
 export function postgresOptions(
   config: PostgresConfig,
-  { clock, sleeper, random, log, needsPrimary, warn = (message) => log.warn(message) }: StoreParts,
+  { clock, sleeper, random, log, needsPrimary, checkServer, warn = (message) => log.warn(message) }: StoreParts,
 ): PostgresOptions & PostgresConfig {
   const { url, poolMaxSetting, busyTimeoutMs } = config;
   if (url === undefined) throw new Fault('misconfigured', 'DATABASE_URL is not set');
   const queueing = { sleeper, poolMaxSetting, busyTimeoutMs };
-  return { ...config, url, clock, sleeper, random, needsPrimary, warn, queueing };
+  return { ...config, url, clock, sleeper, random, needsPrimary, checkServer, warn, queueing };
 }

@@ -8,7 +8,7 @@ import { openArchive } from '@tidemark/stores/archive';
 import { viewsFile } from '@tidemark/stores/files';
 import { createDynamodbTables, type CreatedTable, type DynamoDBClient } from '@tidemark/stores/maintenance';
 import { openOpLog, readerConfig, writerConfig } from '@tidemark/stores/op-log';
-import { onPrimary, type StoreParts, withoutWaiting } from '@tidemark/stores/parts';
+import { onPrimary, pinServer, type StoreParts, withoutWaiting } from '@tidemark/stores/parts';
 import { type CommandSettings, commandSettings, OP_LOGS, VIEW_STORES } from '@tidemark/stores/settings';
 import { openViews } from '@tidemark/stores/views';
 import type { Views } from '@tidemark/views';
@@ -18,9 +18,10 @@ export { openArchive };
 
 const SILENT = { info() {}, warn() {}, error() {} };
 const WORLD = { clock: systemClock, sleeper: systemSleeper, random: systemRandom, log: SILENT };
-/** Commands that only read may use a Postgres standby. */
-const READER_PARTS: StoreParts = { ...WORLD, reach: withoutWaiting, warn: complain, isBulk: true };
-export const PARTS: StoreParts = onPrimary(READER_PARTS);
+const UNGUARDED: StoreParts = { ...WORLD, reach: withoutWaiting, warn: complain, isBulk: true };
+/** Commands that only read may use a Postgres standby, if all their reads come from it. */
+const READER_PARTS: StoreParts = { ...UNGUARDED, checkServer: pinServer(systemClock) };
+export const PARTS: StoreParts = onPrimary(UNGUARDED);
 export const NO_METRICS = { round() {}, hole() {}, collision() {} };
 
 /** The table that gets a stream is the relay's, unless FOLD_OPS_TABLE names another. */

@@ -21,7 +21,7 @@ import {
 import openApi from '../../../docs/protocol/relay.openapi.json' with { type: 'json' };
 import { ConsumersController } from './consumers.controller.ts';
 import { LifetimeController } from './lifetime.controller.ts';
-import type { ReadableLog } from './standby-log.ts';
+import type { PullFromStandby, ReadableLog } from './standby-log.ts';
 import { StreamsController } from './streams.controller.ts';
 import { IntakeController } from './intake.controller.ts';
 import { DeadLettersController } from './dead-letters.controller.ts';
@@ -47,6 +47,7 @@ import {
   REGISTRY,
   RETENTION,
   STANDBY_LOG,
+  STANDBY_PULL,
   STOPPING,
   TABLE_INTAKE,
   WEBHOOKS,
@@ -61,6 +62,7 @@ export interface RelayServices {
   readonly retention?: Retention | null;
   readonly push: PushService;
   readonly pull: PullService;
+  readonly pullFromStandby?: PullFromStandby | null;
   readonly consumers: TableConsumers;
   readonly layouts: Layouts;
   readonly webhooks?: RunningWebhooks;
@@ -118,6 +120,7 @@ export class AppModule {
         { provide: LIFETIME, useValue: services.lifetime },
         { provide: PUSH, useValue: services.push },
         { provide: PULL, useValue: services.pull },
+        { provide: STANDBY_PULL, useValue: services.pullFromStandby ?? null },
         { provide: CONSUMERS, useValue: services.consumers },
         { provide: WEBHOOKS, useValue: services.webhooks ?? null },
         { provide: REGISTRY, useValue: services.registry },

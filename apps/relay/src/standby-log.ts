@@ -1,9 +1,10 @@
 // After a Postgres failover, an address or a pooler can mix the primary with a standby that lags. A relay therefore
-// reads only from the primary (OPS-10). This file has the exception: pulls and lists, which a stale read only delays.
+// reads only from the primary (OPS-10). This file has the exceptions: lists and pulls.
 import { type LifetimeParts, Timelines, wholeLog } from '@tidemark/lifetime';
 import { Layouts, type OpStore } from '@tidemark/op-store';
-import type { PullServiceOptions } from '@tidemark/relay';
+import { PullService, type PullServiceOptions } from '@tidemark/relay';
 import type { OpLog } from '@tidemark/stores/op-log';
+import { pinServer } from '@tidemark/stores/parts';
 
 /** The log with its archive, for routes that only read. */
 export interface ReadableLog {
@@ -13,31 +14,44 @@ export interface ReadableLog {
   readonly parts: LifetimeParts | null;
 }
 
-export type PulledLog = ReadableLog & Pick<PullServiceOptions, 'timelines' | 'primary'>;
+/** Repeats a pull that failed with `thrown` because it reached a standby. Otherwise it throws that again. */
+export type PullFromStandby = <Result extends { readonly kind: string }>(
+  thrown: unknown,
+  pull: (pulls: PullService) => Promise<Result>,
+) => Promise<Result>;
 
-/** Builds the log on `store`, which may read from a standby. Only the primary can say that ops are lost. */
-export function standbyLog(
-  store: Pick<OpLog, 'opStore' | 'lifetime'>,
-  primary: { parts: LifetimeParts; timelines: Timelines },
-): PulledLog {
-  const parts = { ...primary.parts, database: store.opStore, lifetime: store.lifetime };
-  const ofStandby = new Timelines(parts);
-  const requireSameTimeline = async (thrown: unknown): Promise<void> => {
-    await ofStandby.refresh();
-    if (ofStandby.base !== primary.timelines.base) throw thrown;
+/** Returns the log for lists, which any server may serve. */
+export function openListedLog(
+  { standby }: OpLog,
+  life: ReadableLog & { parts: LifetimeParts; timelines: Timelines },
+): ReadableLog {
+  if (standby === undefined) return life;
+  const { opStore: database, lifetime } = standby.open();
+  const parts = { ...life.parts, database, lifetime };
+  return { opStore: wholeLog(parts), layouts: new Layouts(database, () => life.timelines.base), parts };
+}
+
+/**
+ * All reads of a pull must come from one server. With the page of one and the floor of another, archived ops would look
+ * like unused seqs. So these pulls share no cache with those of the primary either.
+ */
+export function openStandbyPulls(
+  { standby }: OpLog,
+  ofPrimary: LifetimeParts,
+  options: PullServiceOptions,
+): PullFromStandby | null {
+  if (standby === undefined) return null;
+  const { opStore: database, lifetime } = standby.open(pinServer(ofPrimary.clock));
+  const parts = { ...ofPrimary, database, lifetime };
+  const timelines = new Timelines(parts);
+  const layouts: Pick<Layouts, 'of'> = { of: (table) => new Layouts(database).of(table) };
+  const pulls = new PullService({ ...options, opStore: wholeLog(parts), timelines, layouts, cursors: undefined });
+  return async (thrown, pull) => {
+    if (!standby.hasCaused(thrown)) throw thrown;
+    await timelines.refresh();
+    const result = await pull(pulls);
+    // Only the primary can tell that a cursor is wrong.
+    if (result.kind === 'above_head') throw thrown;
+    return result;
   };
-  const timelines: PulledLog['timelines'] = {
-    get base() {
-      return primary.timelines.base;
-    },
-    refresh: () => primary.timelines.refresh().catch(requireSameTimeline),
-    lostAfter: (stream, cursor) =>
-      primary.timelines.lostAfter(stream, cursor).catch(async (thrown: unknown) => {
-        await requireSameTimeline(thrown);
-        if ((await ofStandby.lostAfter(stream, cursor)) !== null) throw thrown;
-        return null;
-      }),
-  };
-  const layouts = new Layouts(parts.database, () => timelines.base);
-  return { opStore: wholeLog(parts), layouts, parts, timelines, primary: primary.parts.database };
 }

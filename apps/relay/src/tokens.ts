@@ -14,6 +14,7 @@ export const QUEUES = Symbol('Queues');
 export const REGISTRY = Symbol('PrefixRegistry');
 export const RETENTION = Symbol('Retention');
 export const STANDBY_LOG = Symbol('ReadableLog');
+export const STANDBY_PULL = Symbol('PullFromStandby');
 export const STOPPING = Symbol('stopping');
 export const TABLE_INTAKE = Symbol('TableIntakeParts');
 export const WEBHOOKS = Symbol('Webhooks');

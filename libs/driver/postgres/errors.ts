@@ -32,7 +32,7 @@ export class WriteFailed extends Error {
 
 type Meaning = readonly [code: FaultCode, what: string];
 
-const READ_ONLY = '25006';
+export const READ_ONLY = '25006';
 const DENIED: Meaning = ['misconfigured', 'denied a permission'];
 
 /** The meaning of each SQLSTATE, or of its class (the first two characters). */

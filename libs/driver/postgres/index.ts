@@ -1,7 +1,7 @@
 /** How adapters reach Postgres: connections, transactions, migrations, and what its errors mean. */
 export { NEW_DATABASE, PostgresConnection, setTimeouts } from './connection.ts';
 export type { RunStatement, Statement, WriteOptions } from './connection.ts';
-export { mapError, type PostgresUse, stateOf } from './errors.ts';
+export { mapError, type PostgresUse, READ_ONLY, stateOf } from './errors.ts';
 export type { KeyedRows, KeyedSql } from './keyed-rows.ts';
 export { changeIfPossible, changeOnce, migrate, type PostgresSchema } from './migrate.ts';
 export { type DatabaseOptions, openPostgres } from './open.ts';

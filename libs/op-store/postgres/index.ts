@@ -7,6 +7,8 @@ import {
   type PostgresConnection,
   type PostgresPool,
   type PostgresUse,
+  READ_ONLY,
+  stateOf,
 } from '@tidemark/driver/postgres';
 import { PULL_PAGE_BYTES_MAX, type Runtime } from '@tidemark/kernel';
 import type { TransactionalLifetimeStore } from '../lifetime.ts';
@@ -37,8 +39,12 @@ export interface PostgresOptions extends DatabaseOptions, Runtime {
 export interface PostgresStores extends WriterStores {
   readonly opStore: IndexedOpStore;
   readonly lifetime: TransactionalLifetimeStore;
-  /** The same log for reads that a standby may serve, whatever `needsPrimary` says. */
-  readonly orStandby: PostgresLog;
+  readonly standby: {
+    /** Returns the same log for reads that a standby may serve, whatever `needsPrimary` says. */
+    open(checkServer?: DatabaseOptions['checkServer']): PostgresLog;
+    /** Whether a read has failed because it reached a standby. */
+    hasCaused(thrown: unknown): boolean;
+  };
   /** The pool, which another adapter of this process may share. */
   readonly pool: PostgresPool;
   /** Closes the pool that they share, as opStore.close() does. */
@@ -81,10 +87,13 @@ export function connectPostgres(options: PostgresOptions): Promise<PostgresStore
     const log = logOn(connection);
     return {
       ...log,
-      orStandby: logOn(connection.allowingStandby()),
+      standby: {
+        open: (checkServer) => logOn(connection.withGuards({ checkServer })),
+        hasCaused: (thrown) => stateOf(thrown) === READ_ONLY,
+      },
       transfer: postgresTransfer(connection, log, options.clock),
       prefixRegistry: postgresPrefixRegistry(connection),
-      presenceBoard: postgresPresenceBoard(connection.allowingStandby()),
+      presenceBoard: postgresPresenceBoard(connection.withGuards({})),
       consumers: postgresConsumers(connection),
       pool: connection.pool,
       close: () => connection.close(),

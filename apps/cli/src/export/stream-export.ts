@@ -259,7 +259,9 @@ export class StreamExport {
   async #pull(since: bigint, limit: number): Promise<Page | null> {
     const { api } = this.#job;
     try {
-      const page = await connectRelay(api.connection).pull(this.stream, since, { limit });
+      const page = await connectRelay({ ...api.connection, fetch: fetchFromPrimary }).pull(this.stream, since, {
+        limit,
+      });
       const count = page.ops.length;
       if (count === limit || page.next - since === BigInt(count)) return page;
       // On DynamoDB a short page may end among unused seqs.
@@ -284,6 +286,9 @@ export class StreamExport {
     return floor;
   }
 }
+
+/** On a Postgres standby, the lack of the newest ops would look like the end of the stream, or like a restore. */
+const fetchFromPrimary: typeof fetch = (url, init) => fetch(`${String(url)}&stale=0`, init);
 
 /** Returns the last deleted seq that a 410 names. */
 function readFloor(api: Api, headers: Headers): bigint {

@@ -12,6 +12,18 @@ const standbyTest = standbyTests();
 jest.setTimeout(240_000);
 beforeAll(buildServices);
 
+async function openPooler(site: StandbySite) {
+  const pooler = await startPooler(site.address.url);
+  if (pooler.kind !== 'started') throw new Error('this test needs PgBouncer');
+  return {
+    url: pooler.endpoint,
+    /** The pooler keeps the sessions that it has, and opens more for these concurrent transactions. */
+    openSessions: (length: number) =>
+      Promise.all(Array.from({ length }, () => query(pooler.endpoint, 'SELECT pg_sleep(0.5)'))),
+    [Symbol.asyncDispose]: () => site.killAll().then(() => pooler.server.stop()),
+  };
+}
+
 async function push(site: StandbySite, id: string) {
   const op = { envelope_version: 1, op_id: id, lamport: 1, site: 1, author: '', wall_clock: '2026-03-10T00:00:00Z' };
   const ops = [{ ...op, target_kind: 'item', target_id: id, field: 'title', op_type: 'set', value: '1' }];
@@ -22,26 +34,19 @@ standbyTest(
   'OPS-10: a total is exact although PgBouncer mixes the primary with a paused standby',
   async (...servers) => {
     await using site = await StandbySite.create(...servers);
-    const pooler = await startPooler(site.address.url);
-    if (pooler.kind !== 'started') throw new Error('this test needs PgBouncer');
-    try {
-      await site.startWith('fold-worker', pooler.endpoint);
-      await site.send(20);
-      await site.untilCounted();
-      await site.pauseStandby();
-      site.address.leadTo(site.standby);
-      const statuses = await site.sendAndRead(15);
-      site.address.redirect(site.primary);
-      // The pooler keeps its sessions to the standby, and opens more for these transactions.
-      await Promise.all(Array.from({ length: 20 }, () => query(pooler.endpoint, 'SELECT pg_sleep(0.5)')));
-      await site.sendAndRead(100);
-      site.address.leadTo(site.primary);
-      await site.expectExactTotal();
-      expect(statuses).toEqual(new Set([503]));
-    } finally {
-      await site.killAll();
-      await pooler.server.stop();
-    }
+    await using pooler = await openPooler(site);
+    await site.startWith('fold-worker', pooler.url);
+    await site.send(20);
+    await site.untilCounted();
+    await site.pauseStandby();
+    site.address.leadTo(site.standby);
+    const statuses = await site.sendAndRead(15);
+    site.address.redirect(site.primary);
+    await pooler.openSessions(20);
+    await site.sendAndRead(100);
+    site.address.leadTo(site.primary);
+    await site.expectExactTotal();
+    expect(statuses).toEqual(new Set([503]));
   },
 );
 
@@ -73,6 +78,7 @@ standbyTest('OPS-10: a relay on a standby serves pulls, but nothing that an invo
     '/streams/notes/machines': 200,
     [`/streams/notes/ops?since=${head - 1}`]: 200,
     [`/streams/notes/ops?since=${head}`]: 503,
+    '/streams/notes/ops?stale=0': 503,
     '/v1/streams/notes/head': 503,
     '/v1/intake/0': 503,
     '/v1/intake/0/calls': 503,
@@ -81,6 +87,34 @@ standbyTest('OPS-10: a relay on a standby serves pulls, but nothing that an invo
   };
   for (const [route, status] of Object.entries(expected))
     expect([route, await site.statusOf('relay', route)]).toEqual([route, status]);
+});
+
+standbyTest('OPS-10: no pull skips archived ops, although PgBouncer mixes both servers', async (...servers) => {
+  await using site = await StandbySite.create(...servers);
+  const rules = site.write('retention.json', { rules: [{ streams: ['notes'], age: '1s' }] });
+  site.set({ TIDEMARK_ARCHIVE: `file://${site.path('archive')}` });
+  await site.addReplica('relay', { RELAY_RETENTION_FILE: rules, RELAY_RETENTION_SECS: '1' });
+  await using pooler = await openPooler(site);
+  site.set({ DATABASE_URL: pooler.url });
+  await site.start(['relay']);
+  await site.pauseStandby();
+  for (const id of ['a', 'b', 'c']) await push(site, id);
+  await until(async () => (await query(site.primary, 'SELECT FROM stream_ops')).rowCount === 1, 100);
+  site.address.leadTo(site.standby);
+  await untilPasses(() => pooler.openSessions(8));
+  site.address.redirect(site.primary);
+  await pooler.openSessions(20);
+
+  const pages: { ops: unknown[]; next: number }[] = [];
+  const pull = async () => {
+    const response = await site.fetch('relay', '/streams/notes/ops');
+    const text = await response.text();
+    if (response.status !== 503) pages.push(JSON.parse(text));
+  };
+  for (let round = 0; round < 30; round++) await Promise.all(Array.from({ length: 16 }, pull));
+  site.address.leadTo(site.primary);
+  await until(() => pull().then(() => pages.at(-1)?.next === 3));
+  expect(pages.filter(({ ops, next }) => ops.length !== next)).toEqual([]);
 });
 
 standbyTest('OPS-10: ingest does not take the queue of a paused standby for a loss', async (...servers) => {
