@@ -19,14 +19,15 @@ export class DecimalMarkProof {
     return this.#fields.some(({ hasProof }) => hasProof) ? this.#possible[0] : undefined;
   }
 
-  add(record: string): void {
+  /** A row that will fail, such as a remark below the table, may contradict a mark but not prove one. */
+  add(record: string, mayProve: boolean): void {
     for (const field of this.#fields) {
       const span = jsonSpan(record, field.path);
       if (span === null || record[span.start] !== '"') continue;
       const { number } = splitMoney(JSON.parse(record.slice(span.start, span.end)) as string);
       const marks = findDecimalMarks(number);
       if (marks.length > 0) this.#possible = this.#possible.filter((mark) => marks.includes(mark));
-      field.hasProof ||= marks.length === 1 && number.includes(',');
+      field.hasProof ||= mayProve && marks.length === 1 && number.includes(',');
       field.needsProof ||= marks.length === 2 && /[.,]/.test(number);
     }
   }

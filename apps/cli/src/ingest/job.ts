@@ -94,14 +94,18 @@ export async function createUpload(job: Job, report: Report, overrides: Partial<
 export async function checkInputs(job: Job, upload: Upload, progress: Progress): Promise<CheckedInput[]> {
   const hasNotation =
     job.dates !== undefined || upload.times?.mayInferDates || job.hasAmounts || job.filters.length > 0;
-  const checked: CheckedInput[] = [];
-  for (const input of job.inputs) {
-    const reading =
-      hasNotation && input.isFile ? await upload.checkNotation(input, job.reading, progress) : job.reading;
-    if (reading.decimal !== job.reading.decimal)
+  const check = async (input: Input, given: Reading): Promise<CheckedInput> => {
+    const reading = hasNotation && input.isFile ? await upload.checkNotation(input, given, progress) : given;
+    if (reading.decimal !== given.decimal)
       complain(`${input.name}: note: its numbers fit only --decimal ${reading.decimal}, and are read that way`);
-    checked.push({ input, reading });
-  }
+    return { input, reading };
+  };
+  const checked: CheckedInput[] = [];
+  for (const input of job.inputs) checked.push(await check(input, job.reading));
+  // Beside a file with decimal commas, 1.250 is ambiguous in the others.
+  if (checked.some(({ reading }) => reading.decimal === 'comma'))
+    for (const [at, { input, reading }] of checked.entries())
+      if (reading.decimal === undefined) checked[at] = await check(input, { ...reading, decimal: 'unsure' });
   return checked;
 }
 

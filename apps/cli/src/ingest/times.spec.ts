@@ -196,6 +196,11 @@ describe('without an option', () => {
     expect((await ingest(pricedCsv(rows), `--decimal ${mark} --dates dmy`, priced)).stored).toEqual(stored);
   });
 
+  test('a remark below the table proves no decimal mark', async () => {
+    const content = `${pricedCsv(['1.250;1'])}9;see notes;1,2;1\n`.replace('3 Jun 2026', '2026-06-03');
+    expect(await ingest(content, '', priced)).toMatchObject({ code: 1, stored: [] });
+  });
+
   test.each([
     [['1,250;1'], ''],
     [['1,250;1', '3.50;1'], ''],

@@ -51,7 +51,7 @@ export interface Reading {
   readonly format?: string | undefined;
   readonly encoding?: string | undefined;
   readonly numbers?: readonly string[] | undefined;
-  readonly decimal?: 'point' | 'comma' | undefined;
+  readonly decimal?: ColumnOptions['decimal'];
   /** The dates have only one reading, and are rewritten without `--dates`. */
   readonly hasEvidentDates?: boolean;
   /** Records that begin before this line are skipped. */
@@ -183,7 +183,8 @@ export class Upload {
     for await (const entries of this.#read(input, { ...reading, numbers: [], types: new Map() }, undefined)) {
       this.#options.stop?.throwIfAborted();
       report(`checking the numbers of ${input.name}`, input.share());
-      for (const entry of entries) if ('text' in entry) proof.add(entry.text);
+      for (const entry of entries)
+        if ('text' in entry) proof.add(entry.text, this.times?.mayHaveTime(entry.text) ?? true);
     }
     return proof.mark;
   }

@@ -105,7 +105,7 @@ test.each(FILTERED)('a count that filters by $field gets no row of a file with a
 test('each file of a replacement needs its own proof of its notation', async () => {
   site.write('german.csv', csvOf('1 Apr 2026,7,1.250', '2 Apr 2026,7,"0,50"'));
   site.write('english.csv', csvOf('2026/04/03,7,"1,000.25"'));
-  site.write('unclear.csv', csvOf('2026/04/03,7,"1,000"'));
+  site.write('unclear.csv', csvOf('2026/04/03,7,1.000'));
   const options = '--table sheets --replace --yes';
   await site.succeed(`ingest german.csv english.csv ${options}`);
   const stderr = like(/unclear.csv:2: .*may mean 1000[^]*nothing was erased/);

@@ -26,7 +26,7 @@ let site: VendorSite;
 beforeAll(async () => {
   await buildServices();
   site = await VendorSite.create();
-  for (const table of ['kept', 'voided', 'large', 'completed', 'american', ...LATER_EXPORTS.map(([name]) => name)])
+  for (const table of ['kept', 'voided', 'large', 'completed', ...LATER_EXPORTS.map(([name]) => name)])
     site.saveTable(table, COSTS);
   site.saveTable('split', { ...COSTS, id_field: ['date', 'customer'], partitions: 2 });
   site.saveTable('halves', { ...COSTS, partitions: 2 });
@@ -34,6 +34,8 @@ beforeAll(async () => {
   const monthly = { by: [{ field: 'date', every: 'month' }], sum: ['cost'] };
   site.saveTable('coarse', { ...COSTS, totals: { monthly } });
   site.saveTable('credit', { ...COSTS, totals: { monthly, ...COSTS.totals } });
+  const byPeriod = { by: [{ field: 'period', every: 'day' }] };
+  site.saveTable('american', { ...COSTS, totals: { ...COSTS.totals, by_period: byPeriod } });
   site.write('first.csv', FIRST);
   site.write('large.csv', LARGE);
   await site.start();
@@ -142,8 +144,10 @@ test('--replace warns if the count of a total by month falls', async () => {
 });
 
 test('--replace reports undated events, and warns if the files have fewer rows', async () => {
-  site.write('american.csv', csvOf('4/1/2026,acme,1', '4/2/2026,acme,1', '4/3/2026,acme,1'));
-  site.write('last-day.csv', csvOf('4/3/2026,acme,1'));
+  const exportOf = (...days: number[]) =>
+    `date,period,customer,cost\n${days.map((day) => `4/${day}/2026,2026-04-01,acme,1\n`).join('')}`;
+  site.write('american.csv', exportOf(1, 2, 3));
+  site.write('last-day.csv', exportOf(3));
   await site.succeed('ingest american.csv --table american --allow-undated');
   const check = (file: string) => site.command(`ingest ${file} --table american --dates mdy --replace --dry-run`);
   expect((await check('last-day.csv')).stderr).toMatch(/^warning: .* 3 events without a time.*from 3 to 1/);

@@ -22,7 +22,7 @@ export interface ColumnOptions {
   /** The types of the other columns, by name. The default is text. */
   readonly types?: ReadonlyMap<string, ColumnType>;
   /** The decimal mark of numbers. Without it, only numbers that have one meaning are read. */
-  readonly decimal?: 'point' | 'comma' | undefined;
+  readonly decimal?: Decimal | undefined;
   /** Columns whose texts the caller reads as amounts, such as `$1.50`. */
   readonly amounts?: readonly string[] | undefined;
   /** Columns by which the `where` of a total selects rows. */
