@@ -6,13 +6,13 @@ import type { Warning } from './result.ts';
 /** The highest count that the user has reviewed, by cause or by an entry such as `missing.FIELD`. */
 export type Accepted = ReadonlyMap<string, bigint | 'any'>;
 
-export interface Verdict {
+export interface InvoiceVerdict {
   readonly warnings: readonly (Warning & { readonly isAccepted: boolean })[];
   /** Null if all warnings are accepted. */
-  readonly failure: Failure | null;
+  readonly failure: InvoiceFailure | null;
 }
 
-export interface Failure {
+export interface InvoiceFailure {
   /** The value of `--accept` with which it would pass. Null if some warning has no count, and must be fixed. */
   readonly accept: string | null;
   readonly notes: readonly string[];
@@ -48,7 +48,7 @@ export function parseAccepted(list: string | undefined, causes: readonly string[
 }
 
 /** The counts of one cause add up, except those of a field that has its own entry. */
-export function judge(warnings: readonly Warning[], accepted: Accepted): Verdict {
+export function judge(warnings: readonly Warning[], accepted: Accepted): InvoiceVerdict {
   const entryOf = (warning: Warning): string =>
     accepted.has(narrowestEntry(warning)) ? narrowestEntry(warning) : (warning.cause ?? '');
   const counts = addUp(warnings, entryOf);

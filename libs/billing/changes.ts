@@ -1,10 +1,10 @@
 // What has happened to the billed total between two invoices.
 import { isDeepStrictEqual } from 'node:util';
-import type { Header } from './file.ts';
+import type { InvoiceHeader } from './file.ts';
 import type { Warning } from './result.ts';
 
 /** Names a change that can alter earlier periods, or returns null. */
-export function describeChange(header: Header, last: Header): string | null {
+export function describeChange(header: InvoiceHeader, last: InvoiceHeader): string | null {
   const { query, definition } = header;
   if (query.total !== last.query.total) return `the total changed from ${last.query.total} to ${query.total}`;
   if (hasOtherVoids(header, last)) return "the table's voids changed";
@@ -17,7 +17,7 @@ export function describeChange(header: Header, last: Header): string | null {
  * Whether flawed events that the last invoice counted may have left the total. Their saved counts would then hide as
  * many new ones. `unstored` has the warnings about what is new outside the log.
  */
-export function areCountsOutdated(header: Header, last: Header, unstored: readonly Warning[]): boolean {
+export function areCountsOutdated(header: InvoiceHeader, last: InvoiceHeader, unstored: readonly Warning[]): boolean {
   return (
     header.accepted.erased_through !== last.accepted.erased_through ||
     hasOtherVoids(header, last) ||
@@ -26,9 +26,10 @@ export function areCountsOutdated(header: Header, last: Header, unstored: readon
   );
 }
 
-const hasOtherVoids = (a: Header, b: Header): boolean => !isDeepStrictEqual(a.definition.void, b.definition.void);
+const hasOtherVoids = (a: InvoiceHeader, b: InvoiceHeader): boolean =>
+  !isDeepStrictEqual(a.definition.void, b.definition.void);
 
 /** Returns null if 0.5.0 saved one of the invoices. */
-function hasOtherDefinition({ definition: a }: Header, { definition: b }: Header): boolean | null {
+function hasOtherDefinition({ definition: a }: InvoiceHeader, { definition: b }: InvoiceHeader): boolean | null {
   return a.total === undefined || b.total === undefined ? null : a.total !== b.total;
 }

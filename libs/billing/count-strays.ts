@@ -2,14 +2,14 @@
 import { highest } from '@tidemark/kernel';
 import { unlessRefused } from './error.ts';
 import type { StrayCounts, Strays } from './facts.ts';
-import type { Header, InvoiceQuery } from './file.ts';
-import { type Filter, intersectFilters, isSameFilter } from './filter.ts';
+import type { InvoiceHeader, InvoiceQuery } from './file.ts';
+import { type InvoiceFilter, intersectFilters, isSameFilter } from './filter.ts';
 import { compareBounds, formatDate, startOfMonth } from './period.ts';
 import { countEvents, type RunQuery } from './result.ts';
 
 /** Which events are counted: those of the filter without a time, before `pastTo`, or from `futureFrom` on. */
 interface Selection {
-  readonly where: Filter;
+  readonly where: InvoiceFilter;
   readonly pastTo: string;
   readonly futureFrom: string;
 }
@@ -21,7 +21,7 @@ const YEAR_MS = 366 * 86_400_000;
 export async function countStrays(
   run: RunQuery,
   { where, from }: InvoiceQuery,
-  headers: readonly Header[],
+  headers: readonly InvoiceHeader[],
   nowMs: number,
 ): Promise<Strays> {
   const start = headers[0]?.query.from ?? from;
@@ -36,7 +36,7 @@ export async function countStrays(
   }
   const last = headers.at(-1);
   const left = last ? await countLeft(run, last, selection) : null;
-  const countHistory = async (filter: Filter): Promise<bigint | null> =>
+  const countHistory = async (filter: InvoiceFilter): Promise<bigint | null> =>
     hasHistory ? unlessRefused(run({ where: filter, from: HISTORY_FROM, to: start }).then(countEvents)) : 0n;
   const history = await countHistory(where);
   const historyOfLast = last && !isSameFilter(last.query.where, where) ? await countHistory(last.query.where) : history;
@@ -50,7 +50,11 @@ async function countSelected(run: RunQuery, { where, pastTo, futureFrom }: Selec
 }
 
 /** Counts the events that are in the last invoice's selection, but not in this one. */
-async function countLeft(run: RunQuery, { query, unbilled }: Header, selection: Selection): Promise<Strays['left']> {
+async function countLeft(
+  run: RunQuery,
+  { query, unbilled }: InvoiceHeader,
+  selection: Selection,
+): Promise<Strays['left']> {
   const where = intersectFilters(query.where, selection.where);
   const hasAny = [unbilled.undated, unbilled.before_2002, unbilled.future].some((count) => count !== '0');
   if (!hasAny || where === null) return null;

@@ -2,14 +2,14 @@
 import type { QueryWarning } from '@tidemark/wire';
 import type { Watermark } from '@tidemark/wire/responses';
 import type { Accepted } from './accept.ts';
-import type { Header, InvoiceQuery } from './file.ts';
+import type { InvoiceHeader, InvoiceQuery } from './file.ts';
 import type { Ledger } from './folder.ts';
-import type { Read, Result } from './result.ts';
-import type { Row } from './rows.ts';
+import type { Read, UsageResult } from './result.ts';
+import type { InvoiceRow } from './rows.ts';
 import type { Unstored } from './unstored.ts';
 
 /** What the user asks for. */
-export interface Job {
+export interface InvoiceJob {
   readonly query: InvoiceQuery;
   readonly closeBefore: string | undefined;
   /** The text of `--accept`, which is saved with the invoice. */
@@ -18,8 +18,8 @@ export interface Job {
   readonly isDryRun: boolean;
 }
 
-export interface Facts {
-  readonly job: Job;
+export interface InvoiceFacts {
+  readonly job: InvoiceJob;
   readonly ledger: Ledger;
   /** The time at which the run began, by the clock that is behind. */
   readonly nowMs: number;
@@ -27,11 +27,11 @@ export interface Facts {
   /** The latest `--close-before` of the job and the folder. */
   readonly closeBefore: string | undefined;
   /** The response for the new period. */
-  readonly response: Result['body'];
+  readonly response: UsageResult['body'];
   readonly columns: readonly string[];
   readonly own: Usage;
   /** The earlier periods that are still adjusted, each queried with its own filter. */
-  readonly open: readonly (Usage & { readonly header: Header })[];
+  readonly open: readonly (Usage & { readonly header: InvoiceHeader })[];
   readonly strays: Strays;
   readonly unstored: Unstored;
   readonly watermark: Pick<Read<Watermark>, 'revisions' | 'void' | 'build'>;
@@ -43,7 +43,7 @@ export interface Facts {
 
 /** What the total has for one period now. */
 export interface Usage {
-  readonly rows: readonly Row[];
+  readonly rows: readonly InvoiceRow[];
   readonly warnings: readonly QueryWarning[];
   /** The part of the warnings that the query of any range would get. */
   readonly timeless: readonly QueryWarning[];

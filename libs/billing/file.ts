@@ -3,23 +3,23 @@
 import { hash } from 'node:crypto';
 import { JsonObject, type QueryParameters, decodeUtf8, readJson, writeJson } from '@tidemark/wire';
 import type { Watermark } from '@tidemark/wire/responses';
-import type { Filter } from './filter.ts';
-import { labelOf, type Period } from './period.ts';
-import { type Row, rowReader, rowWriter } from './rows.ts';
+import type { InvoiceFilter } from './filter.ts';
+import { labelOf, type BillingPeriod } from './period.ts';
+import { type InvoiceRow, rowReader, rowWriter } from './rows.ts';
 
 export const FORMAT = 1;
 
 /** What a job asks for. */
-export interface InvoiceQuery extends Period {
+export interface InvoiceQuery extends BillingPeriod {
   readonly tenant: string;
   readonly table: string;
   readonly total: string;
   readonly by?: string | undefined;
-  readonly where?: Filter;
+  readonly where?: InvoiceFilter;
   readonly distinct?: string | undefined;
 }
 
-export interface Header {
+export interface InvoiceHeader {
   readonly format: number;
   readonly number: number;
   /** The checksum of the invoice before it. Adjustments are right only after exactly that one. */
@@ -27,7 +27,7 @@ export interface Header {
   readonly created_at: string;
   readonly query: InvoiceQuery;
   /** The period as instants, in the zone that the total had. */
-  readonly bounds: Period;
+  readonly bounds: BillingPeriod;
   /** Later invoices repeat it. */
   readonly close_before?: string | undefined;
   readonly definition: {
@@ -64,9 +64,9 @@ export interface Unbilled {
 }
 
 export interface Invoice {
-  readonly header: Header;
+  readonly header: InvoiceHeader;
   /** Those of its own period, and then the adjustments. */
-  readonly rows: readonly Row[];
+  readonly rows: readonly InvoiceRow[];
 }
 
 /** A later release wrote the file. */
@@ -79,7 +79,7 @@ export function parametersOf({ from, to, by, where, distinct }: InvoiceQuery): Q
   return { from, to, by, where, distinct };
 }
 
-export const findAdjustments = ({ header, rows }: Invoice): Row[] =>
+export const findAdjustments = ({ header, rows }: Invoice): InvoiceRow[] =>
   rows.filter(({ period }) => period !== labelOf(header.query));
 
 /** Returns the rows as they are saved and printed. */
@@ -101,7 +101,7 @@ export function decodeInvoice(bytes: Uint8Array): Invoice & { readonly checksum:
   const file = readJson(decodeUtf8(bytes));
   if (!(file instanceof JsonObject)) throw new Error('it is not a JSON object');
   const fields = [...file.members].filter(([name]) => name !== 'rows' && name !== 'sha256');
-  const header = JSON.parse(writeJson(new JsonObject(new Map(fields)))) as Header;
+  const header = JSON.parse(writeJson(new JsonObject(new Map(fields)))) as InvoiceHeader;
   if (header.format > FORMAT) throw new NewerFormat(`has format ${header.format}`);
   const rows = file.members.get('rows');
   if (!Array.isArray(rows) || !rows.every((row) => row instanceof JsonObject)) throw new Error('it has no rows');
@@ -111,5 +111,5 @@ export function decodeInvoice(bytes: Uint8Array): Invoice & { readonly checksum:
   return { header, rows: rows.map(rowReader(header.columns)), checksum };
 }
 
-const computeChecksum = (header: Header, rows: readonly string[]): string =>
+const computeChecksum = (header: InvoiceHeader, rows: readonly string[]): string =>
   hash('sha256', [JSON.stringify(header), ...rows].join('\n'));

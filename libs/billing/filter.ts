@@ -1,15 +1,15 @@
 // The `--where` of an invoice, as JSON text. Undefined matches every event.
 import { isDeepStrictEqual } from 'node:util';
-import { type Key, conditionsOf } from '@tidemark/fold/plan';
+import { type GroupKey, conditionsOf } from '@tidemark/fold/plan';
 import { asFault } from '@tidemark/kernel';
 import { BillingError } from './error.ts';
 
-export type Filter = string | undefined;
+export type InvoiceFilter = string | undefined;
 
 /** The allowed values of each field. */
-export type Conditions = ReadonlyMap<string, ReadonlySet<Key>>;
+export type Conditions = ReadonlyMap<string, ReadonlySet<GroupKey>>;
 
-export function parseFilter(where: Filter): Map<string, Set<Key>> {
+export function parseFilter(where: InvoiceFilter): Map<string, Set<GroupKey>> {
   try {
     return new Map(conditionsOf(where).map(([field, values]) => [field, new Set(values)]));
   } catch (error) {
@@ -32,15 +32,17 @@ export function covers(outer: Conditions, inner: Conditions): boolean {
 /** Returns the narrowest filter that covers all of these. */
 export function widenFilters(filters: readonly Conditions[]): string {
   const shared = [...(filters[0]?.keys() ?? [])].filter((field) => filters.every((filter) => filter.has(field)));
-  const valuesOf = (field: string): Set<Key> => new Set(filters.flatMap((filter) => [...(filter.get(field) ?? [])]));
+  const valuesOf = (field: string): Set<GroupKey> =>
+    new Set(filters.flatMap((filter) => [...(filter.get(field) ?? [])]));
   return writeFilter(new Map(shared.map((field) => [field, valuesOf(field)])));
 }
 
 /** White space and the order of fields and values make no difference. */
-export const isSameFilter = (a: Filter, b: Filter): boolean => isDeepStrictEqual(parseFilter(a), parseFilter(b));
+export const isSameFilter = (a: InvoiceFilter, b: InvoiceFilter): boolean =>
+  isDeepStrictEqual(parseFilter(a), parseFilter(b));
 
 /** Returns the filter for the events that match both, or null if no event can. */
-export function intersectFilters(a: Filter, b: Filter): string | null {
+export function intersectFilters(a: InvoiceFilter, b: InvoiceFilter): string | null {
   const first = parseFilter(a);
   const both = [...new Map([...first, ...parseFilter(b)])].map(([field, values]) => {
     const common = [...values].filter((value) => first.get(field)?.has(value) ?? true);

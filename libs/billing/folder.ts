@@ -6,20 +6,20 @@ import {
   decodeInvoice,
   encodeInvoice,
   fileNameOf,
-  type Header,
+  type InvoiceHeader,
   type Invoice,
   isInvoiceFile,
   NewerFormat,
 } from './file.ts';
 import { isClosed, labelOf } from './period.ts';
-import type { Row } from './rows.ts';
+import type { InvoiceRow } from './rows.ts';
 import type { WithProgress } from './services.ts';
 
 /** What a folder has billed so far. */
 export interface Ledger {
-  readonly headers: readonly Header[];
+  readonly headers: readonly InvoiceHeader[];
   /** The rows of each open period, from all invoices. */
-  readonly billed: ReadonlyMap<string, readonly Row[]>;
+  readonly billed: ReadonlyMap<string, readonly InvoiceRow[]>;
   /** That of the last invoice. */
   readonly checksum: string | null;
 }
@@ -33,8 +33,8 @@ const RESTORE = 'restore it from a backup, because every later invoice depends o
 export async function readLedger(place: Archive, withProgress: WithProgress): Promise<Ledger> {
   const lastName = (await place.files(TOP)).findLast(isInvoiceFile);
   const count = Number.parseInt(lastName ?? '0', 10);
-  const headers: Header[] = [];
-  const billed = new Map<string, Row[]>();
+  const headers: InvoiceHeader[] = [];
+  const billed = new Map<string, InvoiceRow[]>();
   let previous: string | null = null;
   await withProgress(async (report) => {
     for (let number = 1; number <= count; number++) {

@@ -1,8 +1,8 @@
-export { judge, parseAccepted, type Verdict } from './accept.ts';
+export { judge, parseAccepted, type InvoiceVerdict } from './accept.ts';
 export { collectFacts } from './collect.ts';
 export { decideInvoice, INVOICE_CAUSES } from './decide.ts';
 export { RefusedQuery } from './error.ts';
-export type { Job } from './facts.ts';
+export type { InvoiceJob } from './facts.ts';
 export {
   decodeInvoice,
   encodeInvoice,
@@ -25,7 +25,7 @@ export {
 } from './period.ts';
 export { guessPayerField } from './payer.ts';
 export { identifyReject } from './rejects.ts';
-export { countOf, type Result, type Warning, warningsIn } from './result.ts';
+export { countOf, type UsageResult, type Warning, warningsIn } from './result.ts';
 export { describeSums, findColumns, parseFigures } from './rows.ts';
 export { completeQuery, findPosition } from './sequence.ts';
 export type { FoldReader, RelayReader, Services } from './services.ts';

@@ -1,9 +1,9 @@
 // Each period keeps the filter that it was billed with. When the filter changes, usage can fall between the two: that
 // of a dropped customer in the new period, and that of an added customer in earlier ones.
-import type { Key } from '@tidemark/fold/plan';
+import type { GroupKey } from '@tidemark/fold/plan';
 import { unlessRefused } from './error.ts';
 import type { InvoiceQuery } from './file.ts';
-import { type Conditions, covers, type Filter, parseFilter, widenFilters } from './filter.ts';
+import { type Conditions, covers, type InvoiceFilter, parseFilter, widenFilters } from './filter.ts';
 import type { RunQuery } from './result.ts';
 import { countIn, readQueryRows } from './rows.ts';
 
@@ -17,7 +17,7 @@ const WHERE_CHARS_MAX = 2000;
 export async function countLeftOut(
   run: RunQuery,
   { from, to, where }: InvoiceQuery,
-  others: readonly Filter[],
+  others: readonly InvoiceFilter[],
 ): Promise<bigint | null> {
   const own = parseFilter(where);
   const wider = [...new Set(others)].map(parseFilter).filter((other) => !covers(own, other));
@@ -28,9 +28,9 @@ export async function countLeftOut(
   const query = { from, to, by: fields.join(), where: anyWider.length > WHERE_CHARS_MAX ? undefined : anyWider };
   const result = await unlessRefused(run(query));
   if (result === null) return null;
-  const matches = (conditions: Conditions, keys: readonly Key[]): boolean =>
+  const matches = (conditions: Conditions, keys: readonly GroupKey[]): boolean =>
     fields.every((field, at) => conditions.get(field)?.has(keys[at] ?? null) ?? true);
-  const isLeftOut = (keys: readonly Key[]): boolean =>
+  const isLeftOut = (keys: readonly GroupKey[]): boolean =>
     !matches(own, keys) && wider.some((other) => matches(other, keys));
   return countIn(readQueryRows('', result).filter(({ keys }) => isLeftOut(keys)));
 }

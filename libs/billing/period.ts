@@ -3,24 +3,27 @@ import { type RecordTime, readTimeBound } from '@tidemark/wire';
 import { BillingError } from './error.ts';
 
 /** `to` is exclusive. */
-export interface Period {
+export interface BillingPeriod {
   readonly from: string;
   readonly to: string;
 }
 
 /** No event is expected in it, and it fits the periods of every total. */
-export const EMPTY_RANGE: Period = { from: '9998-02-01', to: '9998-03-01' };
+export const EMPTY_RANGE: BillingPeriod = { from: '9998-02-01', to: '9998-03-01' };
 
 /** A month ends first at UTC+14. */
 const EARLIEST_OFFSET_MS = 14 * 3_600_000;
 
 /** What rows call the period. */
-export const labelOf = ({ from, to }: Period): string => `${from}/${to}`;
+export const labelOf = ({ from, to }: BillingPeriod): string => `${from}/${to}`;
 
 export const formatDate = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
 
 /** Reads `--month`, or `--from` and `--to`. */
-export function parsePeriod({ month, from, to }: Readonly<Record<string, string | undefined>>, nowMs: number): Period {
+export function parsePeriod(
+  { month, from, to }: Readonly<Record<string, string | undefined>>,
+  nowMs: number,
+): BillingPeriod {
   if (month !== undefined && from === undefined && to === undefined) return parseMonth(month, nowMs);
   if (month !== undefined || from === undefined || to === undefined)
     throw new BillingError('usage', 'give either --month, such as 2026-04 or last, or both --from and --to');
@@ -50,13 +53,14 @@ export function isSameBound(a: string, b: string): boolean {
   return hasOffset(a) === hasOffset(b) && compareBounds(a, b) === 0;
 }
 
-export const isSamePeriod = (a: Period, b: Period): boolean => isSameBound(a.from, b.from) && isSameBound(a.to, b.to);
+export const isSamePeriod = (a: BillingPeriod, b: BillingPeriod): boolean =>
+  isSameBound(a.from, b.from) && isSameBound(a.to, b.to);
 
-export const isClosed = ({ to }: Period, closeBefore: string | undefined): boolean =>
+export const isClosed = ({ to }: BillingPeriod, closeBefore: string | undefined): boolean =>
   closeBefore !== undefined && compareBounds(to, closeBefore) <= 0;
 
 /** The period that most likely follows: a month if one is `requested`, or else one of the same length. */
-export function guessNextPeriod({ from, to }: Period, requested?: Period): Period {
+export function guessNextPeriod({ from, to }: BillingPeriod, requested?: BillingPeriod): BillingPeriod {
   if (requested && periodOptions(requested).month && /^\d{4}-\d\d-01$/.test(to))
     return { from: to, to: startOfMonth(Date.parse(to), 1) };
   const start = new Date(parseBound(from).wallMs);
@@ -70,7 +74,7 @@ export function guessNextPeriod({ from, to }: Period, requested?: Period): Perio
 }
 
 /** The options that select the period. */
-export function periodOptions({ from, to }: Period): Record<string, string> {
+export function periodOptions({ from, to }: BillingPeriod): Record<string, string> {
   const month = from.slice(0, 7);
   return from === `${month}-01` && to === startOfMonth(Date.parse(from), 1) ? { month } : { from, to };
 }
@@ -88,7 +92,7 @@ export function startOfMonth(ms: number, months: number): string {
  * `last` is the latest month that has ended anywhere. A job that starts a few hours too early is therefore refused, and
  * does not print the invoice of the month before.
  */
-function parseMonth(month: string, nowMs: number): Period {
+function parseMonth(month: string, nowMs: number): BillingPeriod {
   if (month !== 'last' && !/^[12]\d{3}-(0[1-9]|1[0-2])$/.test(month))
     throw new BillingError('usage', `--month: expected a month such as 2026-04, or last, not ${JSON.stringify(month)}`);
   const from = month === 'last' ? startOfMonth(nowMs + EARLIEST_OFFSET_MS, -1) : `${month}-01`;

@@ -3,14 +3,14 @@ import { counted } from '@tidemark/kernel/counted';
 import { shortened } from '@tidemark/kernel/shortened';
 import { writeJson } from '@tidemark/wire';
 import { describeChange } from './changes.ts';
-import type { Facts } from './facts.ts';
-import { findAdjustments, type Header, type Invoice, writeRows } from './file.ts';
+import type { InvoiceFacts } from './facts.ts';
+import { findAdjustments, type InvoiceHeader, type Invoice, writeRows } from './file.ts';
 import { isSameFilter, parseFilter } from './filter.ts';
 import { closingOption, isClosed, labelOf } from './period.ts';
-import type { Result, Warning } from './result.ts';
-import { commonColumns, countIn, keyColumnsOf, type Row } from './rows.ts';
+import type { UsageResult, Warning } from './result.ts';
+import { commonColumns, countIn, keyColumnsOf, type InvoiceRow } from './rows.ts';
 
-export interface Review {
+export interface InvoiceReview {
   /** They fail the invoice unless they are accepted. */
   readonly warnings: Warning[];
   readonly notes: string[];
@@ -18,7 +18,7 @@ export interface Review {
 
 const ROWS_SHOWN = 3;
 
-export function reviewInvoice(invoice: Invoice, facts: Facts): Review {
+export function reviewInvoice(invoice: Invoice, facts: InvoiceFacts): InvoiceReview {
   const { header } = invoice;
   const last = facts.ledger.headers.at(-1);
   const change = last ? describeChange(header, last) : null;
@@ -40,7 +40,7 @@ export function reviewInvoice(invoice: Invoice, facts: Facts): Review {
  * Whether a period without events is plausible. A query that has billed before may select customers who were idle. But
  * if the whole table falls silent, its sender has more likely stopped, or renamed a field of the total's `where`.
  */
-function mayBeQuiet({ job: { query }, ledger, open }: Facts, last: Header): boolean {
+function mayBeQuiet({ job: { query }, ledger, open }: InvoiceFacts, last: InvoiceHeader): boolean {
   if (last.query.total !== query.total || !isSameFilter(last.query.where, query.where)) return false;
   if (parseFilter(query.where).size > 0) return true;
   const billed = ledger.billed.get(labelOf(last.query)) ?? [];
@@ -48,8 +48,8 @@ function mayBeQuiet({ job: { query }, ledger, open }: Facts, last: Header): bool
 }
 
 /** A declared free tier must not hide that the sender has renamed the field that says who pays. */
-function findLostPayers({ own, ledger, columns }: Facts, last: Header): Warning[] {
-  const hasPayer = ({ keys: [payer] }: Row): boolean => Boolean(payer);
+function findLostPayers({ own, ledger, columns }: InvoiceFacts, last: InvoiceHeader): Warning[] {
+  const hasPayer = ({ keys: [payer] }: InvoiceRow): boolean => Boolean(payer);
   const billed = ledger.billed.get(labelOf(last.query)) ?? [];
   if (own.rows.length === 0 || own.rows.some(hasPayer) || !billed.some(hasPayer)) return [];
   const what = `no event of this period has ${keyColumnsOf(columns)[0]}, although those of the last one did`;
@@ -57,7 +57,7 @@ function findLostPayers({ own, ledger, columns }: Facts, last: Header): Warning[
 }
 
 /** Finds the effects of a changed total that no later adjustment could put right. */
-function findLosses({ columns, bounds, close_before: closeBefore }: Header, last: Header): Warning[] {
+function findLosses({ columns, bounds, close_before: closeBefore }: InvoiceHeader, last: InvoiceHeader): Warning[] {
   const kept = commonColumns(last.columns, columns);
   const lost = last.columns.filter((column) => !kept.includes(column));
   const messages = lost.map(
@@ -83,7 +83,7 @@ function reviewAdjustments(invoice: Invoice, change: string | null): Warning[] {
   return [{ cause: 'changed', count: BigInt(changed.length), message }];
 }
 
-function describeEmpty({ query }: Header, body: Result['body']): string {
+function describeEmpty({ query }: InvoiceHeader, body: UsageResult['body']): string {
   const what = `${query.total} has no events in ${labelOf(query)}`;
   const checked = [
     'the period',

@@ -1,15 +1,15 @@
 // The rows of an invoice, and their arithmetic (INV-1).
 import { type Decimal, decimalOf, decimalText, minus, plus } from '@tidemark/fold/decimal';
-import type { Key } from '@tidemark/fold/plan';
+import type { GroupKey } from '@tidemark/fold/plan';
 import { JsonNumber, JsonObject, type JsonValue } from '@tidemark/wire';
-import type { Result } from './result.ts';
+import type { UsageResult } from './result.ts';
 
 /** One group's usage in a period, or a difference to what was billed for it. */
-export interface Row {
+export interface InvoiceRow {
   /** The label of the period. */
   readonly period: string;
   /** The values of the fields of `by`. */
-  readonly keys: readonly Key[];
+  readonly keys: readonly GroupKey[];
   /**
    * Decimal text for `count` and for each figure, by its id. A figure is null if no event has it, and absent if the
    * period is not billed for it.
@@ -34,7 +34,7 @@ const ZERO: Decimal = { units: 0n, scale: 0 };
  * The columns of an invoice with this result: its own two, the fields of `by`, `count`, and the figures. The counts of
  * `missing` and `unreadable` values are not billed.
  */
-export function findColumns({ rows: [row], body }: Result): string[] {
+export function findColumns({ rows: [row], body }: UsageResult): string[] {
   const columns = row === undefined ? (body.columns ?? []) : listColumns(row);
   const freeName = (name: string): string => (columns.includes(name) ? freeName(`_${name}`) : name);
   return [...OWN_COLUMNS.map(freeName), ...columns];
@@ -56,15 +56,19 @@ export function commonColumns(current: readonly string[], billed: readonly strin
   return current.filter((column, at) => at <= current.indexOf(COUNT) || billedIds.includes(figureId(column)));
 }
 
-export function countIn(rows: readonly Row[]): bigint {
+export function countIn(rows: readonly InvoiceRow[]): bigint {
   return rows.reduce((sum, { amounts }) => sum + BigInt(amounts[COUNT] ?? 0), 0n);
 }
 
 /** Returns a row for each group whose `current` usage differs from the sum of its `billed` rows. */
-export function buildAdjustments(columns: readonly string[], current: readonly Row[], billed: readonly Row[]): Row[] {
+export function buildAdjustments(
+  columns: readonly string[],
+  current: readonly InvoiceRow[],
+  billed: readonly InvoiceRow[],
+): InvoiceRow[] {
   const ids = [COUNT, ...parseFigures(columns).map(({ id }) => id)];
-  const differences = new Map<string, { row: Row; amounts: Decimal[] }>();
-  const apply = (operation: typeof plus, row: Row): void => {
+  const differences = new Map<string, { row: InvoiceRow; amounts: Decimal[] }>();
+  const apply = (operation: typeof plus, row: InvoiceRow): void => {
     const group = JSON.stringify(row.keys);
     const before = differences.get(group)?.amounts;
     const amounts = ids.map((id, at) => operation(before?.[at] ?? ZERO, parseAmount(row.amounts[id])));
@@ -81,7 +85,7 @@ export function buildAdjustments(columns: readonly string[], current: readonly R
 }
 
 /** Adds up the counts and sums of rows, as in `count 2, sum.price 6.10`. */
-export function describeSums(rows: readonly Row[]): string {
+export function describeSums(rows: readonly InvoiceRow[]): string {
   const sums = new Map<string, Decimal>();
   for (const { amounts } of rows)
     for (const [id, amount] of Object.entries(amounts))
@@ -90,13 +94,13 @@ export function describeSums(rows: readonly Row[]): string {
 }
 
 /** Converts the rows of a query for the period. */
-export function readQueryRows(period: string, result: Result): Row[] {
+export function readQueryRows(period: string, result: UsageResult): InvoiceRow[] {
   const read = rowReader(findColumns(result), period);
   return result.rows.map(read);
 }
 
 /** Returns a function that converts a saved row, or with `period` the row of a query. */
-export function rowReader(columns: readonly string[], period?: string): (row: JsonObject) => Row {
+export function rowReader(columns: readonly string[], period?: string): (row: JsonObject) => InvoiceRow {
   const [periodColumn = ''] = columns;
   const keyColumns = keyColumnsOf(columns);
   const figures = parseFigures(columns);
@@ -107,13 +111,13 @@ export function rowReader(columns: readonly string[], period?: string): (row: Js
       if (values instanceof JsonObject && values.members.has(field))
         amounts[id] = readAmount(values.members.get(field));
     }
-    const keys = keyColumns.map((name) => members.get(name) as Key);
+    const keys = keyColumns.map((name) => members.get(name) as GroupKey);
     return { period: period ?? String(members.get(periodColumn)), keys, amounts };
   };
 }
 
 /** Returns a function that converts a row to its JSON. Rows of another period than `ownPeriod` are adjustments. */
-export function rowWriter(columns: readonly string[], ownPeriod: string): (row: Row) => JsonObject {
+export function rowWriter(columns: readonly string[], ownPeriod: string): (row: InvoiceRow) => JsonObject {
   const leadingNames = columns.slice(0, columns.indexOf(COUNT) + 1);
   const sections = Map.groupBy(parseFigures(columns), ({ section }) => section);
   return ({ period, keys, amounts }) => {

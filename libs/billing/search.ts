@@ -1,8 +1,8 @@
 // Says which records outside a table's log are searched for.
 import { Concerns } from '@tidemark/fold/concerns';
 import type { QueryWarning } from '@tidemark/wire';
-import type { Header, InvoiceQuery } from './file.ts';
-import { boundsOf, type Result } from './result.ts';
+import type { InvoiceHeader, InvoiceQuery } from './file.ts';
+import { boundsOf, type UsageResult } from './result.ts';
 import type { Progress, RelayReader } from './services.ts';
 
 export interface Search {
@@ -25,9 +25,9 @@ export const ARRIVAL_LAG_MS = 60_000;
 
 /** Plans one search outside the log for the new period and all `open` ones. */
 export function planSearch(
-  trial: Result['body'],
+  trial: UsageResult['body'],
   query: InvoiceQuery,
-  { open, all }: Record<'open' | 'all', readonly Header[]>,
+  { open, all }: Record<'open' | 'all', readonly InvoiceHeader[]>,
 ): Pick<Search, 'concerns' | 'reviewed'> {
   const { scope = {} } = trial;
   const periods = [...open, { query, bounds: boundsOf(trial) }];

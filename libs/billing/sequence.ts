@@ -1,8 +1,8 @@
-import { type Header, type InvoiceQuery, fileNameOf } from './file.ts';
+import { type InvoiceHeader, type InvoiceQuery, fileNameOf } from './file.ts';
 import { isSameFilter } from './filter.ts';
 import { compareBounds, guessNextPeriod, isSameBound, isSamePeriod, labelOf } from './period.ts';
 
-export type Position =
+export type InvoicePosition =
   | { readonly kind: 'next' }
   | { readonly kind: 'saved'; readonly number: number }
   /** `why` ends by announcing the command for `due`. */
@@ -18,17 +18,17 @@ const ONE_ROW =
   'in a new folder. Otherwise delete its files, and begin again with';
 
 /** Takes a missing `by` and `distinct` from the folder. Never `where`, since leaving that out means all customers. */
-export function completeQuery(headers: readonly Pick<Header, 'query'>[], query: InvoiceQuery): InvoiceQuery {
+export function completeQuery(headers: readonly Pick<InvoiceHeader, 'query'>[], query: InvoiceQuery): InvoiceQuery {
   const last = headers.at(-1)?.query;
   return { ...query, by: query.by ?? last?.by, distinct: query.distinct ?? last?.distinct };
 }
 
 /** Decides where the query stands among the saved invoices. `isFirst` is the flag `--first`. */
 export function findPosition(
-  headers: readonly Pick<Header, 'number' | 'query'>[],
+  headers: readonly Pick<InvoiceHeader, 'number' | 'query'>[],
   query: InvoiceQuery,
   isFirst: boolean,
-): Position {
+): InvoicePosition {
   const last = headers.at(-1)?.query;
   if (last === undefined)
     return isFirst ? { kind: 'next' } : { kind: 'refused', why: NO_INVOICE, due: query, isFirst: true };
@@ -36,7 +36,7 @@ export function findPosition(
   const saved = headers.find((header) => isSamePeriod(header.query, query));
   const isNext = isSameBound(query.from, last.to);
   const next = isNext ? { from: last.to, to: query.to } : guessNextPeriod(last, query);
-  const refuse = (why: string, meant = query): Position =>
+  const refuse = (why: string, meant = query): InvoicePosition =>
     saved === undefined
       ? {
           kind: 'refused',

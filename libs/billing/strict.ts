@@ -1,11 +1,11 @@
 // The checks that a strict query and an invoice add to the fold-worker's warnings.
 import type { QueryWarning } from '@tidemark/wire';
 import type { Watermark } from '@tidemark/wire/responses';
-import type { Read, Result } from './result.ts';
+import type { Read, UsageResult } from './result.ts';
 import type { Unstored } from './unstored.ts';
 
 /** Reasons why the absence of warnings proves nothing. */
-export function findUnchecked(stream: string, body: Result['body'], unstored: Unstored | null): QueryWarning[] {
+export function findUnchecked(stream: string, body: UsageResult['body'], unstored: Unstored | null): QueryWarning[] {
   const { scope, warnings, more } = body;
   if (warnings === undefined || unstored?.isRelayOld)
     return [{ message: 'services before 0.6.0 cannot tell whether a result is complete: upgrade all services' }];

@@ -2,12 +2,12 @@
 import { highest, lowest } from '@tidemark/kernel';
 import { counted } from '@tidemark/kernel/counted';
 import { HISTORY_FROM } from './count-strays.ts';
-import type { Facts, StrayCounts, Strays } from './facts.ts';
-import type { Header, Unbilled } from './file.ts';
+import type { InvoiceFacts, StrayCounts, Strays } from './facts.ts';
+import type { InvoiceHeader, Unbilled } from './file.ts';
 import { isSameFilter } from './filter.ts';
 import { beyondKnown } from './flaws.ts';
 import type { Warning } from './result.ts';
-import type { Review } from './review.ts';
+import type { InvoiceReview } from './review.ts';
 
 const NONE: StrayCounts = { undated: 0n, before_2002: 0n, future: 0n };
 const FIX = 'correct the sender, and send such events again with the right time and a new id';
@@ -25,7 +25,7 @@ export function writeUnbilled({ found, history, futureFrom }: Strays): Unbilled 
 }
 
 /** Warns of each count that has grown since `baseline`, the last invoice if its counts still hold. */
-export function reviewUnbilled(facts: Facts, baseline: Header | undefined): Review {
+export function reviewUnbilled(facts: InvoiceFacts, baseline: InvoiceHeader | undefined): InvoiceReview {
   const { where } = facts.job.query;
   const { found, pastTo, futureFrom } = facts.strays;
   const known = findKnown(facts, baseline);
@@ -44,7 +44,7 @@ export function reviewUnbilled(facts: Facts, baseline: Header | undefined): Revi
 }
 
 /** Events that have left the selection are subtracted from the saved counts, or they would hide as many new ones. */
-function findKnown({ ledger, strays, own, response }: Facts, baseline: Header | undefined): StrayCounts {
+function findKnown({ ledger, strays, own, response }: InvoiceFacts, baseline: InvoiceHeader | undefined): StrayCounts {
   if (ledger.headers.length === 0) {
     // The warning counts only the undated events that may have arrived since the period began. Earlier ones do not
     // concern a first invoice.
@@ -58,7 +58,7 @@ function findKnown({ ledger, strays, own, response }: Facts, baseline: Header | 
 }
 
 /** Events before the first period are history, unless they have appeared since the last invoice. */
-function reviewHistory({ job, ledger, strays }: Facts, baseline: Header | undefined): Review {
+function reviewHistory({ job, ledger, strays }: InvoiceFacts, baseline: InvoiceHeader | undefined): InvoiceReview {
   const { history, historyOfLast, start } = strays;
   const last = ledger.headers.at(-1);
   const known = baseline ? baseline.unbilled.history : findLeastHistory(ledger.headers);
@@ -75,7 +75,7 @@ function reviewHistory({ job, ledger, strays }: Facts, baseline: Header | undefi
 }
 
 /** The lowest count that was saved with the last filter. It has the history, but not what was accepted later. */
-function findLeastHistory(headers: readonly Header[]): bigint | null {
+function findLeastHistory(headers: readonly InvoiceHeader[]): bigint | null {
   const counts = headers
     .filter(({ query }) => isSameFilter(query.where, headers.at(-1)?.query.where))
     .flatMap(({ unbilled }) => (unbilled.history === null ? [] : BigInt(unbilled.history)));

@@ -2,14 +2,18 @@
 import { counted } from '@tidemark/kernel/counted';
 import type { QueryParameters, QueryWarning } from '@tidemark/wire';
 import { parseFilter, writeFilter } from './filter.ts';
-import { countEvents, type Result, type RunQuery, warningsIn } from './result.ts';
+import { countEvents, type UsageResult, type RunQuery, warningsIn } from './result.ts';
 import { countIn, findColumns, keyColumnsOf, readQueryRows } from './rows.ts';
 
 /**
  * Returns the warnings of a result. It adds one for events that do not say who pays: they lack the first field of `by`,
  * or a field of the filter.
  */
-export async function findWarnings(run: RunQuery, query: QueryParameters, result: Result): Promise<QueryWarning[]> {
+export async function findWarnings(
+  run: RunQuery,
+  query: QueryParameters,
+  result: UsageResult,
+): Promise<QueryWarning[]> {
   const warnings = warningsIn(result);
   for (const field of findPayerFields(query, result)) {
     if (warnings.some((warning) => warning.cause === 'ungrouped' && warning.field === field)) continue;
@@ -22,7 +26,7 @@ export async function findWarnings(run: RunQuery, query: QueryParameters, result
   return warnings;
 }
 
-function findPayerFields({ by, where }: QueryParameters, result: Result): string[] {
+function findPayerFields({ by, where }: QueryParameters, result: UsageResult): string[] {
   const filtered = [...parseFilter(where).keys()];
   if (by === undefined) return filtered;
   // The name of a field may contain a comma. Its column has that name too, unless a figure such as `count` has it.
@@ -31,7 +35,12 @@ function findPayerFields({ by, where }: QueryParameters, result: Result): string
   return [...new Set([first, ...filtered])];
 }
 
-async function countUngrouped(run: RunQuery, query: QueryParameters, result: Result, field: string): Promise<bigint> {
+async function countUngrouped(
+  run: RunQuery,
+  query: QueryParameters,
+  result: UsageResult,
+  field: string,
+): Promise<bigint> {
   const conditions = parseFilter(query.where);
   const selected = conditions.get(field);
   if (selected === undefined) return countIn(readQueryRows('', result).filter(({ keys: [key] }) => !key));

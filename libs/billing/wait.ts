@@ -2,7 +2,7 @@
 import { Concerns } from '@tidemark/fold/concerns';
 import { parseStreamName, type QueryParameters, withoutPartition } from '@tidemark/wire';
 import { BillingError, FailedWait } from './error.ts';
-import { hasSameScope, type Result } from './result.ts';
+import { hasSameScope, type UsageResult } from './result.ts';
 import { ARRIVAL_LAG_MS, type Search } from './search.ts';
 import type { Progress, Services, TotalName } from './services.ts';
 import { findUnstored, NONE_UNSTORED, type Unstored } from './unstored.ts';
@@ -13,7 +13,7 @@ export interface WaitPlan extends Pick<Search, 'concerns' | 'reviewed'> {
   readonly cutoff?: string | undefined;
 }
 
-export interface Waited extends Unstored {
+export interface TableWaitResult extends Unstored {
   /** The seq that a read must ask for, or null if the table has partitions. */
   readonly head: bigint | null;
 }
@@ -23,8 +23,8 @@ export async function waitAndQuery(
   services: Services,
   name: TotalName,
   parameters: QueryParameters,
-  { isStrict, planWait }: { isStrict: boolean; planWait: (trial: Result['body']) => WaitPlan },
-): Promise<{ result: Result; unstored: Waited }> {
+  { isStrict, planWait }: { isStrict: boolean; planWait: (trial: UsageResult['body']) => WaitPlan },
+): Promise<{ result: UsageResult; unstored: TableWaitResult }> {
   const { fold } = services;
   // This first request finds mistakes before the wait, and resolves the bounds in the zones of the total.
   let result = await fold.query(name, parameters, null);
@@ -51,7 +51,7 @@ export async function waitForEvents(
   services: Services,
   stream: string,
   { cutoff, ...search }: WaitPlan = { concerns: new Concerns() },
-): Promise<Waited> {
+): Promise<TableWaitResult> {
   const { relay, fold, withProgress } = services;
   const topic = parseStreamName(withoutPartition(stream));
   return withProgress(async (report) => {

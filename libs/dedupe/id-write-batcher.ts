@@ -1,5 +1,5 @@
 /** The write that a caller's items were part of. */
-export interface Written<Result> {
+export interface IdWrite<Result> {
   /** The result of the whole write. */
   readonly result: Result;
   /** The position of the caller's first item among all items of the write. */
@@ -25,7 +25,7 @@ export class IdWriteBatcher<Item, Result = void> {
   }
 
   /** If the write fails, all callers that share it get its error. Later writes still run. */
-  async write(items: readonly Item[]): Promise<Written<Result>> {
+  async write(items: readonly Item[]): Promise<IdWrite<Result>> {
     const batch = (this.#next ??= this.#begin());
     const offset = batch.items.length;
     for (const item of items) batch.items.push(item);

@@ -2,7 +2,7 @@ import { isTenantId, writtenIdField } from '@tidemark/tables';
 import type { ListedTable } from '@tidemark/wire/responses';
 import { type IngestResponse, refuse } from './response.ts';
 import type { BodyFormat } from './decode.ts';
-import { type Permit, type Sender, permitOf } from './permission.ts';
+import { type Permit, type IngestCaller, permitOf } from './permission.ts';
 import { DEFAULT_TENANT, type TableSettings, type Tables, lookupRefusal } from './tables.ts';
 
 /** What is known of a request before its body arrives. A repeated header has all its values. */
@@ -13,7 +13,7 @@ export interface RequestHead {
   readonly table: string | null;
   readonly contentType: string | readonly string[] | undefined;
   /** Absent if the service does not authenticate its callers, so that everybody may insert. */
-  readonly sender?: Sender | undefined;
+  readonly sender?: IngestCaller | undefined;
 }
 
 export interface Admitted {
@@ -121,7 +121,7 @@ export interface TablesRequest {
   /** The header `X-Tenant-ID`. */
   readonly tenant: string | readonly string[] | undefined;
   /** Absent if the service does not authenticate its callers. */
-  readonly sender?: Sender | undefined;
+  readonly sender?: IngestCaller | undefined;
   /** Whether the caller's token allows the table. */
   mayReach(tenant: string, table: string): boolean;
 }

@@ -1,12 +1,12 @@
-import { type Field, JsonNumber, type JsonValue, jsonSpan, quoteJson } from '@tidemark/wire';
+import { type RecordField, JsonNumber, type JsonValue, jsonSpan, quoteJson } from '@tidemark/wire';
 
 /** A value that a rule compares with a member, or sets it to. */
-export type Scalar = string | number | boolean;
+export type RuleValue = string | number | boolean;
 
 /** A change that a rule makes to a record. */
 export interface Edit {
-  readonly field: Field;
-  readonly value: Scalar;
+  readonly field: RecordField;
+  readonly value: RuleValue;
 }
 
 /**
@@ -32,14 +32,14 @@ function withMembers(text: string, added: readonly Edit[]): string {
   return `${before}${before.endsWith('{') ? '' : ','}${members}}`;
 }
 
-const jsonOf = (value: Scalar): string => (typeof value === 'string' ? quoteJson(value) : String(value));
+const jsonOf = (value: RuleValue): string => (typeof value === 'string' ? quoteJson(value) : String(value));
 
 /** The value that the edits give to the field; undefined if they do not change it. */
-export function editedValue(edits: readonly Edit[], { path }: Field): JsonValue | undefined {
+export function editedValue(edits: readonly Edit[], { path }: RecordField): JsonValue | undefined {
   const edit = edits.find(
     ({ field }) => field.path.length === path.length && field.path.every((step, i) => step === path[i]),
   );
   return edit === undefined ? undefined : toJson(edit.value);
 }
 
-const toJson = (value: Scalar): JsonValue => (typeof value === 'number' ? new JsonNumber(String(value)) : value);
+const toJson = (value: RuleValue): JsonValue => (typeof value === 'number' ? new JsonNumber(String(value)) : value);

@@ -1,7 +1,7 @@
 /** Gives the record of a reject an id under which its table stores it. No I/O. */
 import { SAME_ID } from '@tidemark/kernel';
 import { fieldsReadBy, type FoldRules, type IdField, type Reject } from '@tidemark/tables';
-import { type Field, findIn, fingerprintOf, idText } from '@tidemark/wire';
+import { type RecordField, findIn, fingerprintOf, idText } from '@tidemark/wire';
 import { rewrite } from './field.ts';
 import { objectOrNull } from './senders/record-text.ts';
 
@@ -13,7 +13,7 @@ const SUFFIX = new RegExp(`~[0-9a-f]{${SUFFIX_CHARS}}(?="|$)`);
 export const withoutNewSuffix = (id: string): string => id.replace(SUFFIX, '');
 
 /** The last field of the id that no total reads, so that a new value changes no usage. */
-export function findSpareIdField(idField: IdField, { totals }: Pick<FoldRules, 'totals'>): Field | undefined {
+export function findSpareIdField(idField: IdField, { totals }: Pick<FoldRules, 'totals'>): RecordField | undefined {
   const used = totals.flatMap(fieldsReadBy).map(({ path }) => JSON.stringify(path));
   const fields = 'fields' in idField ? idField.fields : [idField];
   return fields.findLast(({ path }) => !used.includes(JSON.stringify(path)));
@@ -24,7 +24,7 @@ export function findSpareIdField(idField: IdField, { totals }: Pick<FoldRules, '
  * only on the reject, so a second import stores nothing. Any other record keeps its id, because its sender may correct
  * it and send it again.
  */
-export function withNewId({ id, error, text }: Reject, field: Field): string {
+export function withNewId({ id, error, text }: Reject, field: RecordField): string {
   const record = objectOrNull(text);
   if (record === null) return text;
   const suffix = id.slice(0, SUFFIX_CHARS);

@@ -3,7 +3,7 @@ import { type Clock, type Fault, type Logger, LogLimiter } from '@tidemark/kerne
 import type { Admitted } from './admit.ts';
 import type { Prepared, RejectReason } from './prepare.ts';
 import type { BadSignature } from './senders/signatures.ts';
-import { ENDS, type Failure, type RecordEnd } from './settle.ts';
+import { ENDS, type RequestFailure, type RecordEnd } from './settle.ts';
 
 /**
  * Each record counts once under the `metric` of its end. In addition it can count as `missing_id`, `commit_failed`,
@@ -138,7 +138,7 @@ export class WindowNotes {
   ended(
     records: readonly { readonly end: RecordEnd; readonly content?: string }[],
     publication: Publication,
-    failure: Failure | null,
+    failure: RequestFailure | null,
   ): void {
     const endedMs = this.#clock.monotonic();
     this.#metrics.window(endedMs - (this.#startedMs.shift() ?? endedMs));

@@ -1,9 +1,9 @@
 import { type CheckClause, type InsertGrant, isScalar } from '@tidemark/tables';
 import { JsonNumber, type JsonObject, type JsonValue, claimAt, memberField } from '@tidemark/wire';
-import { type Edit, type Scalar } from './field.ts';
+import { type Edit, type RuleValue } from './field.ts';
 
 /** The caller, as far as the grants of tables need it. */
-export interface Sender {
+export interface IngestCaller {
   readonly roles: readonly string[];
   /** Claims of its token. */
   readonly claims: Readonly<Record<string, unknown>>;
@@ -12,7 +12,7 @@ export interface Sender {
 /** A column and its allowed values. There are none if the sender does not have the claim; no record passes then. */
 interface Requirement {
   readonly column: string;
-  readonly values: readonly Scalar[];
+  readonly values: readonly RuleValue[];
   /** Whether the value is added if the column is absent. */
   readonly adds: boolean;
 }
@@ -33,7 +33,7 @@ export const isRestricted = ({ columns, requirements }: Permit): boolean => colu
  * sender may insert nothing. Everything is allowed if the table has no grants, or if there is no sender because the
  * service does not authenticate its callers.
  */
-export function permitOf(grants: readonly InsertGrant[] | null, sender: Sender | null): Permit | null {
+export function permitOf(grants: readonly InsertGrant[] | null, sender: IngestCaller | null): Permit | null {
   if (grants === null || sender === null) return EVERYTHING;
   const grant = grants.find(({ role }) => sender.roles.includes(role));
   if (grant === undefined) return null;
@@ -45,8 +45,8 @@ export function permitOf(grants: readonly InsertGrant[] | null, sender: Sender |
   return { columns: grant.columns, requirements };
 }
 
-function valuesOf(clause: CheckClause, claims: Sender['claims']): readonly Scalar[] {
-  if (clause.from.kind === 'literal') return [clause.from.value].flat() as Scalar[];
+function valuesOf(clause: CheckClause, claims: IngestCaller['claims']): readonly RuleValue[] {
+  if (clause.from.kind === 'literal') return [clause.from.value].flat() as RuleValue[];
   const claim = claimAt(claims, clause.from.name, 'pointer');
   if (clause.kind === 'eq') return isScalar(claim) ? [claim] : [];
   return (Array.isArray(claim) ? (claim as unknown[]) : [claim]).filter(isScalar);
@@ -87,7 +87,7 @@ function meets(record: JsonObject, { column, values, adds }: Requirement): boole
  * Returns true for the same type and value. Numbers are compared by their digits, without a fraction of zeros; an
  * exponent, or more digits than a double has, never match.
  */
-function isSame(value: JsonValue, wanted: Scalar): boolean {
+function isSame(value: JsonValue, wanted: RuleValue): boolean {
   if (!(value instanceof JsonNumber)) return value === wanted;
   return typeof wanted === 'number' && value.text.replace(/\.0+$/, '') === String(wanted);
 }

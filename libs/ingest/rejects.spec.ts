@@ -1,7 +1,7 @@
 import type { InsertGrant, SenderFormat } from '@tidemark/tables';
 import { memberField, opIdOf, parseField } from '@tidemark/wire';
 import { EVERYTHING, type Permit } from './permission.ts';
-import { type ResponseKind, keepingOf } from './rejects.ts';
+import { type ResponseDetail, keepingOf } from './rejects.ts';
 import { type TableSettings, fixedTables, openTable } from './tables.ts';
 import { senderTable } from './testing/index.ts';
 import { IngestWorld, LEASE_MS, NDJSON, key, ndjson } from './testing/world.ts';
@@ -35,7 +35,7 @@ const GLOBEX = { event_id: 'r1', customer: 'globex', n: 900 };
 const COLUMNS: Permit = { ...EVERYTHING, columns: new Set(['n']) };
 const CHECK: Permit = { ...EVERYTHING, requirements: [{ column: 'customer', values: ['acme'], adds: true }] };
 
-test.each<[string, TableSettings, Permit, ResponseKind, string]>([
+test.each<[string, TableSettings, Permit, ResponseDetail, string]>([
   ['a batch', BILLED, EVERYTHING, 'batch', 'failed different'],
   ['a single record', BILLED, EVERYTHING, 'single', 'different'],
   ['a request for details', BILLED, EVERYTHING, 'details', ''],

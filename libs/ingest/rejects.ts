@@ -15,7 +15,7 @@ import { type RejectReason, hasId } from './prepare.ts';
 import { type EndedRecord, errorOf } from './response.ts';
 import { objectOrNull } from './senders/record-text.ts';
 import { withoutWriteKey } from './senders/segment.ts';
-import type { Failure } from './settle.ts';
+import type { RequestFailure } from './settle.ts';
 import { type TableSettings, openTable } from './tables.ts';
 import type { RequestWindows } from './window.ts';
 
@@ -34,7 +34,7 @@ export const rejectsOf = ({ name, retentionMs }: TableSettings): TableSettings =
  * - `single`: a failure is a 4xx, but a duplicate with other content looks like a retry.
  * - `details`: everything, and the caller has asked for it.
  */
-export type ResponseKind = 'sender' | 'batch' | 'single' | 'details';
+export type ResponseDetail = 'sender' | 'batch' | 'single' | 'details';
 
 /** Which records of a request become rejects. */
 interface Keeping {
@@ -44,7 +44,7 @@ interface Keeping {
 }
 
 /** Decides what is kept, so that a 200 hides no usage (ING-15, SND-1). */
-export function keepingOf(table: TableSettings, permit: Permit, response: ResponseKind): Keeping {
+export function keepingOf(table: TableSettings, permit: Permit, response: ResponseDetail): Keeping {
   // A restricted caller could otherwise store what its grant forbids, and fail everybody's invoice.
   const keepsUsage = table.rejects === 'kept' && !isRestricted(permit);
   const different = keepsUsage && !hasVendorIds(table);
@@ -71,7 +71,7 @@ export function keepsForgottenIds(table: TableSettings, permit: Permit, isFromSe
 interface RejectsOptions {
   readonly table: TableSettings;
   readonly permit: Permit;
-  readonly response: ResponseKind;
+  readonly response: ResponseDetail;
   /** Wall clock: when the request arrived. */
   readonly receivedMs: number;
   readonly eventBytesMax: number;
@@ -86,7 +86,7 @@ interface Problem {
   readonly error: string;
 }
 
-const NOT_KEPT: Failure = {
+const NOT_KEPT: RequestFailure = {
   status: 500,
   error: 'the queue refused to keep a rejected record',
   retryAfterMs: null,
@@ -123,7 +123,7 @@ export class Rejects {
   }
 
   /** Stores the rejects of a window as a window of their own. Null if all of them are in the queue then. */
-  async keep(ended: readonly EndedRecord[], raw: readonly RawRecord[]): Promise<Failure | null> {
+  async keep(ended: readonly EndedRecord[], raw: readonly RawRecord[]): Promise<RequestFailure | null> {
     this.#records += ended.length;
     const reasons: RejectReason[] = [];
     const rejects: RawRecord[] = [];

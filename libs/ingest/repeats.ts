@@ -1,6 +1,13 @@
 /** Which parts of a record count when it is compared with another that has its id (ING-13). No I/O. */
 import { WRAPPED_FORMATS, overridesId } from '@tidemark/tables';
-import { type Field, JsonObject, type JsonValue, fingerprintOf, memberField, withoutFields } from '@tidemark/wire';
+import {
+  type RecordField,
+  JsonObject,
+  type JsonValue,
+  fingerprintOf,
+  memberField,
+  withoutFields,
+} from '@tidemark/wire';
 import { SHOPIFY_OPTIONAL_FIELDS } from '@tidemark/wire/vendors';
 import type { TableSettings } from './tables.ts';
 
@@ -24,13 +31,13 @@ export function fingerprintsOf(record: JsonValue, table: TableSettings): Fingerp
 }
 
 /** All fields in which a repeat of the record may differ. */
-export function fieldsIgnoredIn(record: JsonValue, table: TableSettings): readonly Field[] {
+export function fieldsIgnoredIn(record: JsonValue, table: TableSettings): readonly RecordField[] {
   if (table.sender === null) return table.ignoredInRepeats;
   return [...deliveryFields(record, table), ...table.ignoredInRepeats];
 }
 
 /** The fields that come from the headers of a delivery, and are not content. */
-function deliveryFields(record: JsonValue, table: TableSettings): Field[] {
+function deliveryFields(record: JsonValue, table: TableSettings): RecordField[] {
   const format = table.sender?.format;
   // The binary mode always adds it, so a repeat in the structured mode may lack it.
   if (format === 'cloudevents') return [memberField('datacontenttype')];

@@ -1,12 +1,12 @@
 import { RESULTS_MAX } from '@tidemark/kernel';
-import { type EndedRecord, Tally, refuse } from './response.ts';
+import { type EndedRecord, ResultTally, refuse } from './response.ts';
 
 const stored = (op: string | null): EndedRecord => ({ end: 'stored', op });
 const duplicate = (op: string | null): EndedRecord => ({ end: 'duplicate', op });
 const failed: EndedRecord = { end: 'rejected', op: null, rejected: { status: 413, error: 'too "big"' } };
 
-function tallyOf(...results: EndedRecord[]): Tally {
-  const tally = new Tally();
+function tallyOf(...results: EndedRecord[]): ResultTally {
+  const tally = new ResultTally();
   tally.add(results);
   return tally;
 }
@@ -51,7 +51,7 @@ test('ING-1: an empty batch has an empty list of results', () => {
 });
 
 test('ING-1: results end at 10,000, counts stay exact', () => {
-  const tally = new Tally();
+  const tally = new ResultTally();
   for (let i = 0; i < 41; i++) tally.add(Array<EndedRecord>(250).fill(stored(null)));
   const { results, ...counts } = JSON.parse(tally.batch().body);
   expect(counts).toEqual({ total: 10_250, succeeded: 10_250, failed: 0, duplicates: 0 });
@@ -60,7 +60,7 @@ test('ING-1: results end at 10,000, counts stay exact', () => {
 });
 
 test('ING-1: results include failures wherever they are, and the first 10,000 if there are more', () => {
-  const tally = new Tally();
+  const tally = new ResultTally();
   for (let i = 0; i < 48; i++) tally.add(Array<EndedRecord>(250).fill(stored(null)));
   tally.add([failed, stored(null), failed]);
   const { results, ...counts } = JSON.parse(tally.batch().body);
@@ -87,7 +87,7 @@ test('ING-1, OPS-6: a refusal has the outcome, and the wait in whole seconds, ro
 });
 
 test('ING-15: the details name a duplicate with other content even if the results have no room for all records', () => {
-  const tally = new Tally({ hasDetails: true });
+  const tally = new ResultTally({ hasDetails: true });
   tally.add([...Array.from({ length: RESULTS_MAX }, () => stored(null)), { ...duplicate('ab'), content: 'different' }]);
   const { results } = JSON.parse(tally.batch().body);
   expect(results).toHaveLength(RESULTS_MAX);

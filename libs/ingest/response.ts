@@ -31,7 +31,7 @@ export function refuse(status: number, error: string, detail: RefusalDetail = {}
 /**
  * How a duplicate compares with the record that its id stands for. `unknown`: the id is stored without a fingerprint.
  */
-export type Content = 'same' | 'different' | 'unknown';
+export type DuplicateContent = 'same' | 'different' | 'unknown';
 
 /** A record that has ended, as far as the answer needs it. */
 export interface EndedRecord {
@@ -42,7 +42,7 @@ export interface EndedRecord {
   /** What is wrong with a rejected record. */
   readonly rejected?: RecordError & { readonly reason?: RejectReason };
   /** Counts only for a duplicate. */
-  readonly content?: Content;
+  readonly content?: DuplicateContent;
   /** Set if the content is different, and the relay may check that against the log. */
   readonly reuses?: ReusedId | undefined;
   /** The record's text as it would be stored. It is only set in a dry run with details. */
@@ -69,7 +69,7 @@ interface Result extends Pick<EndedRecord, 'end' | 'op'> {
  * Counts all records of a request, and keeps the results of at most 10,000: the failed ones first, then the duplicates
  * that the details call different, and then the others in their order.
  */
-export class Tally {
+export class ResultTally {
   readonly #failed: Result[] = [];
   readonly #different: Result[] = [];
   readonly #others: Result[] = [];

@@ -1,27 +1,27 @@
 import fc from 'fast-check';
 import { Fault } from '@tidemark/kernel';
-import { ENDS, type RecordEnd, type Settled, type Settlement, settle, settleReserveFault } from './settle.ts';
+import { ENDS, type RecordEnd, type RecordToSettle, type Settlement, settle, settleReserveFault } from './settle.ts';
 
 const LEASE_MS = 29_500;
 const CLAIM = {};
-const claimed = (end: RecordEnd): Settled => ({ end, claim: CLAIM });
-const unclaimed = (end: RecordEnd): Settled => ({ end, claim: null });
+const claimed = (end: RecordEnd): RecordToSettle => ({ end, claim: CLAIM });
+const unclaimed = (end: RecordEnd): RecordToSettle => ({ end, claim: null });
 
 /** A record that repeats the id of an earlier one. */
-interface Repeat extends Settled {
-  readonly first: Settled;
+interface Repeat extends RecordToSettle {
+  readonly first: RecordToSettle;
 }
-const isRepeat = (record: Settled): record is Repeat => 'first' in record;
+const isRepeat = (record: RecordToSettle): record is Repeat => 'first' in record;
 
 /**
  * The promised rules, written independently of settle: what is known about the event in the queue decides what happens
  * to the claim, and what the client is answered.
  */
-const inQueue = ({ end }: Settled) => end === 'stored';
-const maybeInQueue = ({ end }: Settled) => end === 'unavailable' || end === 'unknown';
+const inQueue = ({ end }: RecordToSettle) => end === 'stored';
+const maybeInQueue = ({ end }: RecordToSettle) => end === 'unavailable' || end === 'unknown';
 
 /** The status, error and wait that a single record asks for. */
-function complaint(record: Settled): [status: number, error: string, waitMs: number | null] | null {
+function complaint(record: RecordToSettle): [status: number, error: string, waitMs: number | null] | null {
   const { end, claim } = record;
   if (end === 'in_flight') return [503, 'a request with the same dedupe id is in flight', LEASE_MS];
   if (end === 'full') return [503, 'service unavailable', 30_000];
@@ -29,7 +29,7 @@ function complaint(record: Settled): [status: number, error: string, waitMs: num
   return end === 'unknown' ? [500, 'publish failed', null] : null;
 }
 
-function expectRules(records: readonly Settled[], earlierQueued: boolean): void {
+function expectRules(records: readonly RecordToSettle[], earlierQueued: boolean): void {
   const settlement = settle(records, { leaseMs: LEASE_MS, earlierQueued });
   const claims = records.filter(({ claim }) => claim !== null);
   same(settlement.commit, claims.filter(inQueue));
@@ -41,9 +41,9 @@ function expectRules(records: readonly Settled[], earlierQueued: boolean): void 
 }
 
 function expectAnswer(
-  records: readonly Settled[],
+  records: readonly RecordToSettle[],
   earlierQueued: boolean,
-  { failure }: Pick<Settlement<Settled>, 'failure'>,
+  { failure }: Pick<Settlement<RecordToSettle>, 'failure'>,
 ): void {
   const complaints = records.flatMap((record) => {
     const heard = complaint(record);
@@ -91,9 +91,9 @@ const HELD_BACK = [unclaimed('in_flight'), unclaimed('unsent'), claimed('unsent'
  */
 function* windows(
   size: number,
-  alphabet: readonly Settled[],
-  before: readonly Settled[] = [],
-): Generator<readonly Settled[]> {
+  alphabet: readonly RecordToSettle[],
+  before: readonly RecordToSettle[] = [],
+): Generator<readonly RecordToSettle[]> {
   if (before.length === size) return yield before;
   const repeats = before.flatMap((first): Repeat[] =>
     hasId(first) ? [{ end: ENDS[first.end].repeat, claim: null, first }] : [],
@@ -101,7 +101,7 @@ function* windows(
   for (const record of [...alphabet, ...repeats]) yield* windows(size, alphabet, [...before, record]);
 }
 
-const hasId = (record: Settled): boolean =>
+const hasId = (record: RecordToSettle): boolean =>
   record.claim !== null || (!isRepeat(record) && (record.end === 'duplicate' || record.end === 'in_flight'));
 
 test.each([0, 1, 2, 3, 4])('ING-2, ING-3: every window of %i published records settles by the rules', (size) => {
@@ -139,7 +139,7 @@ test('ING-2: every claim is committed, released or left to lapse, in the order o
 });
 
 test('ING-2: what happens to a claim does not depend on the other records of the window', () => {
-  const place = ({ commit, release }: Settlement<Settled & { at: number }>, at: number) =>
+  const place = ({ commit, release }: Settlement<RecordToSettle & { at: number }>, at: number) =>
     commit.some((one) => one.at === at) ? 'commit' : release.some((one) => one.at === at) ? 'release' : 'lapse';
   fc.assert(
     fc.property(anyWindow, fc.nat(), (records, any) => {

@@ -79,26 +79,26 @@ export const ENDS: Readonly<Record<RecordEnd, EndRules>> = {
 };
 
 /** What settling needs to know of a record. */
-export interface Settled {
+export interface RecordToSettle {
   readonly end: RecordEnd;
   readonly claim: object | null;
 }
 
 /** Why the request ends here. */
-export interface Failure extends RecordError {
+export interface RequestFailure extends RecordError {
   readonly retryAfterMs: number | null;
   readonly outcome: Outcome;
   readonly isOverloaded?: true;
 }
 
-type Claimed<R extends Settled> = R & { readonly claim: NonNullable<R['claim']> };
+type Claimed<R extends RecordToSettle> = R & { readonly claim: NonNullable<R['claim']> };
 
-export interface Settlement<R extends Settled> {
+export interface Settlement<R extends RecordToSettle> {
   /** The records whose claims are committed and released, in their order. All other claims lapse. */
   readonly commit: readonly Claimed<R>[];
   readonly release: readonly Claimed<R>[];
   /** Null if the request continues. */
-  readonly failure: Failure | null;
+  readonly failure: RequestFailure | null;
 }
 
 export interface SettleContext {
@@ -112,7 +112,7 @@ export interface SettleContext {
  * several records end the request, the first of them gives the status and the error, and the client is asked to wait
  * for the longest of their times (ING-3).
  */
-export function settle<R extends Settled>(records: readonly R[], context: SettleContext): Settlement<R> {
+export function settle<R extends RecordToSettle>(records: readonly R[], context: SettleContext): Settlement<R> {
   const claimed = records.filter((record): record is Claimed<R> => record.claim !== null);
   return {
     commit: claimed.filter(({ end }) => ENDS[end].claim === 'commit'),
@@ -121,7 +121,10 @@ export function settle<R extends Settled>(records: readonly R[], context: Settle
   };
 }
 
-function failureOf(records: readonly Settled[], { leaseMs, earlierQueued }: SettleContext): Failure | null {
+function failureOf(
+  records: readonly RecordToSettle[],
+  { leaseMs, earlierQueued }: SettleContext,
+): RequestFailure | null {
   const failed = records.filter(({ end }) => ENDS[end].requestError !== undefined);
   // Unsent records are the consequence of another one's end. If there is none, the lease of the claims was over.
   const causes = failed.filter(({ end }) => end !== 'unsent');
@@ -141,12 +144,12 @@ function failureOf(records: readonly Settled[], { leaseMs, earlierQueued }: Sett
  * A retry before the end of the lease would only find the claim of the other request, or the one that this record
  * leaves to lapse.
  */
-function retryAfterMs({ end, claim }: Settled, leaseMs: number): number | null {
+function retryAfterMs({ end, claim }: RecordToSettle, leaseMs: number): number | null {
   if (end === 'in_flight' || (end === 'unavailable' && claim !== null)) return leaseMs;
   return ENDS[end].requestError?.retryAfterMs ?? null;
 }
 
-function outcomeOf(records: readonly Settled[], earlierQueued: boolean): Outcome {
+function outcomeOf(records: readonly RecordToSettle[], earlierQueued: boolean): Outcome {
   if (records.some(({ end }) => ENDS[end].claim === 'lapse')) return 'unknown';
   return earlierQueued || records.some(({ end }) => end === 'stored' || end === 'duplicate') ? 'partly' : 'not-done';
 }
@@ -156,7 +159,7 @@ function outcomeOf(records: readonly Settled[], earlierQueued: boolean): Outcome
  * can succeed, otherwise
  * 500. A full disk is a 503, because an operator can make room (OPS-6).
  */
-export function settleReserveFault(fault: Fault, earlierQueued: boolean): Failure {
+export function settleReserveFault(fault: Fault, earlierQueued: boolean): RequestFailure {
   const outcome: Outcome = earlierQueued ? 'partly' : 'not-done';
   if (fault.code === 'unavailable' || fault.code === 'disk_full') {
     return { status: 503, error: 'dedupe store unavailable', retryAfterMs: BUSY_RETRY_MS, outcome };

@@ -7,7 +7,7 @@ import {
   type TimestampField,
   type WrittenMembers,
 } from '@tidemark/tables';
-import { type Field, type JsonObject, memberField } from '@tidemark/wire';
+import { type RecordField, type JsonObject, memberField } from '@tidemark/wire';
 import { type Edit } from './field.ts';
 
 /**
@@ -30,7 +30,7 @@ export interface TableSettings {
   /** The field or fields with the id of a record. */
   readonly idField: IdField;
   /** The field that names what the record is about. If it is null, the record's id is used. */
-  readonly entity: Field | null;
+  readonly entity: RecordField | null;
   /** True if a record without id is rejected. False if it is accepted, but not deduplicated. */
   readonly requireId: boolean;
   /** If false, every record counts as having no id. */
@@ -53,7 +53,7 @@ export interface TableSettings {
   readonly sender: SenderSettings | null;
   readonly rejects: RejectsState;
   /** Fields in which a repeat may differ from the stored record. */
-  readonly ignoredInRepeats: readonly Field[];
+  readonly ignoredInRepeats: readonly RecordField[];
   /** Shown in the list of tables. */
   readonly written: WrittenMembers;
 }

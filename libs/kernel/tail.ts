@@ -34,7 +34,7 @@ export interface ReadersOptions {
 const RETRY_WHEN_FULL_MS = 5000;
 
 /** The readers of one process that wait, by what they wait for. */
-export class Readers<Cursor> {
+export class WaitingReaders<Cursor> {
   readonly #options: ReadersOptions;
   readonly #waiting = new Map<string, Set<WaitingReader<Cursor>>>();
   #size = 0;

@@ -2,7 +2,7 @@
  * Walks over all streams read a page of them at a time, so that a stream without work costs no statement of its own.
  */
 import { highest } from '@tidemark/kernel';
-import type { SeenOp, Segment, SeqRange, StreamLifetime } from '@tidemark/op-store';
+import type { SeenOp, Segment, StreamSlice, StreamLifetime } from '@tidemark/op-store';
 import { changeStream, type LifetimeParts } from './parts.ts';
 
 const PAGE_STREAMS = 1000;
@@ -111,8 +111,8 @@ export const goneThrough = (life: StreamLifetime): bigint => highest(life.erased
 /** Yields the short ranges in order, with their ops. Yields nothing if the store cannot read several ranges at once. */
 export async function* shortRanges(
   { lifetime, sleeper }: LifetimeParts,
-  ranges: readonly SeqRange[],
-): AsyncGenerator<SeqRange & { readonly ops: readonly SeenOp[] }> {
+  ranges: readonly StreamSlice[],
+): AsyncGenerator<StreamSlice & { readonly ops: readonly SeenOp[] }> {
   if (lifetime.kind !== 'transactional' || ranges.length === 0) return;
   for (const group of groupsOf(ranges, await lifetime.bytesIn(ranges, SHORT_OPS_MAX))) {
     const found = await lifetime.opsIn(group);
@@ -121,8 +121,8 @@ export async function* shortRanges(
   }
 }
 
-function* groupsOf(ranges: readonly SeqRange[], sizes: readonly number[]): Generator<SeqRange[]> {
-  let group: SeqRange[] = [];
+function* groupsOf(ranges: readonly StreamSlice[], sizes: readonly number[]): Generator<StreamSlice[]> {
+  let group: StreamSlice[] = [];
   let groupBytes = 0;
   for (const [nth, range] of ranges.entries()) {
     const bytes = Math.max(sizes[nth]!, RANGE_BYTES_MIN);

@@ -4,7 +4,7 @@ import { idempotencyKey, type Op, partitionOfKey } from '@tidemark/wire';
 import { recogniseCopy } from './restore/copy.ts';
 import { recover } from './restore/recover.ts';
 import { Timelines } from './restore/timelines.ts';
-import { Readers } from './retention/readers.ts';
+import { NamedReaders } from './retention/readers.ts';
 import { HOUR, idsOf, type Place, Rig } from './testing/rig.ts';
 import { sqlitePlace } from './testing/sqlite-place.ts';
 
@@ -59,7 +59,7 @@ test('PAR-7: a reader of the table holds a partition until it has a lease there'
     [TABLE, 0n],
     [FIRST, 4n],
   ] as const) {
-    await new Readers(rig.parts).hold(stream, 'copy', 4n, 9 * HOUR);
+    await new NamedReaders(rig.parts).hold(stream, 'copy', 4n, 9 * HOUR);
     await rig.retain(ARCHIVE);
     expect(await rig.floor(FIRST)).toBe(floor);
   }

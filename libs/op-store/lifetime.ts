@@ -53,7 +53,7 @@ export interface RetentionScan {
 }
 
 /** A seq that a stream, or its floor, had reached at a time. */
-export interface Note {
+export interface SeqAtTime {
   readonly atMs: number;
   readonly seq: bigint;
 }
@@ -108,7 +108,7 @@ export interface StreamLifetime {
   readonly ruleDeletedThrough: bigint;
   readonly snapshot: string | null;
   /** No event without an id that was deleted up to this seq arrived after this time. Older builds do not raise it. */
-  readonly deletedEvents?: Note;
+  readonly deletedEvents?: SeqAtTime;
   /** Seqs below the floor whose files are missing, and which an operator has given up. Ascending. */
   readonly givenUp?: readonly Gap[];
   /** The ids of ops up to here may be forgotten, so that a repeat is stored again. */
@@ -123,8 +123,8 @@ export interface StreamLifetime {
   readonly keptBytes: number;
   /** The head at which to look for a full segment again. */
   readonly lookAt: bigint;
-  readonly heads: readonly Note[];
-  readonly floors: readonly Note[];
+  readonly heads: readonly SeqAtTime[];
+  readonly floors: readonly SeqAtTime[];
   /** The gaps between timelines, up to `listed`. */
   readonly jumps: readonly Gap[];
   readonly folds: readonly Hold[];
@@ -163,13 +163,13 @@ export interface LifetimeEffect {
 }
 
 /** The seqs of a stream above `after`, up to `through`. */
-export interface SeqRange {
+export interface StreamSlice {
   readonly stream: string;
   readonly after: bigint;
   readonly through: bigint;
 }
 
-export interface Pace {
+export interface CutPace {
   readonly ops: number;
   /** How many ops a cut can remove instead because they are in packs. At most 64 if none is. */
   readonly packedOps: number;
@@ -204,16 +204,16 @@ export interface TransactionalLifetimeStore extends LifetimeRecords {
    * Returns the bytes of text in the ops of each range, with one statement. The result is Infinity for a range with
    * more than `opsMax` ops.
    */
-  bytesIn(ranges: readonly SeqRange[], opsMax: number): Promise<number[]>;
+  bytesIn(ranges: readonly StreamSlice[], opsMax: number): Promise<number[]>;
   /** Returns all ops of each range, with one statement. Call `bytesIn` first. */
-  opsIn(ranges: readonly SeqRange[]): Promise<SeenOp[][]>;
+  opsIn(ranges: readonly StreamSlice[]): Promise<SeenOp[][]>;
   /** Like `seqsOf` for ids of any streams, in their order, with one statement. */
   seqsOfEach(ids: readonly { readonly stream: string; readonly opId: string }[]): Promise<bigint[][]>;
   /**
    * Returns how many ops the next read or transaction of a cut should have. Call it once before each. It only exists
    * where all appends wait for a cut (SQLite). `from` is where a cut begins.
    */
-  pace?(step: 'read' | 'cut', from?: Omit<SeqRange, 'through'>): Promise<Pace>;
+  pace?(step: 'read' | 'cut', from?: Omit<StreamSlice, 'through'>): Promise<CutPace>;
   /**
    * Returns one line on the restores that this server hides and on what to do after them, or null if it hides none. It
    * only exists where that depends on the server (Postgres). Call it after `enable` and `beginTimeline`.
@@ -266,7 +266,7 @@ interface LifetimeRecords {
   /** The first listed segment that ends above the seq, which must be below `listed`. */
   segmentAbove(stream: string, seq: bigint): Promise<Segment | null>;
   /** Like `segmentAbove` for each place, in their order. In SQL it is one statement. */
-  segmentsAbove(places: readonly Omit<SeqRange, 'through'>[]): Promise<(Segment | null)[]>;
+  segmentsAbove(places: readonly Omit<StreamSlice, 'through'>[]): Promise<(Segment | null)[]>;
   /** Every seq that these op ids lead to, of stored and cut ops, in one snapshot. */
   seqsOf(stream: string, opIds: readonly string[]): Promise<ReadonlyMap<string, readonly bigint[]>>;
   /** Seq of the cut op with this id. */

@@ -1,5 +1,5 @@
 import type { Op } from '@tidemark/wire';
-import { type Cell, cellsOf, OP_COLUMNS, type OpRow, toSequencedOp } from './op-columns.ts';
+import { type ColumnValue, cellsOf, OP_COLUMNS, type OpRow, toSequencedOp } from './op-columns.ts';
 import { anOp } from './testing/index.ts';
 
 /** Every field has a value of its own. */
@@ -32,7 +32,7 @@ test('RLY-2: each cell is in the column of its field', () => {
   expect(Object.fromEntries(named.map(([key, at]) => [key, cells[at]]))).toEqual(OP);
 });
 
-test.each<[string, Cell]>([
+test.each<[string, ColumnValue]>([
   ['envelope_version', 1.5],
   ['lamport', 3],
   ['site', '4'],

@@ -18,17 +18,17 @@ export const TEXT_BYTES = OP_COLUMNS.filter(({ kind }) => kind.startsWith('text'
 
 const KINDS = OP_COLUMNS.map(({ kind }) => kind);
 
-export type Cell = bigint | number | string | null;
+export type ColumnValue = bigint | number | string | null;
 
 /** A row of seq and OP_COLUMNS. The types are those of the schema, which SQLite does not enforce. */
-export type OpRow = [seq: bigint, ...cells: Cell[]];
+export type OpRow = [seq: bigint, ...cells: ColumnValue[]];
 
 /**
  * The cells of the ops in the order of OP_COLUMNS, one op after the other. Written out, as {@link toSequencedOp} is: a
  * loop over the fields is much slower.
  */
-export function cellsOf(ops: readonly Op[]): Cell[] {
-  const cells: Cell[] = [];
+export function cellsOf(ops: readonly Op[]): ColumnValue[] {
+  const cells: ColumnValue[] = [];
   for (const op of ops) {
     cells.push(op.envelopeVersion, op.opId, op.lamport, op.site, op.domain, op.targetKind, op.targetId, op.field);
     cells.push(op.opType, op.value, op.author, op.wallClock, op.extra);
@@ -74,7 +74,7 @@ function corrupt(stream: string, [seq]: OpRow, what: string): Fault {
 }
 
 /** UTF-16 units of all text in the cells. */
-export function textUnits(cells: readonly Cell[]): number {
+export function textUnits(cells: readonly ColumnValue[]): number {
   let units = 0;
   for (const cell of cells) if (typeof cell === 'string') units += cell.length;
   return units;

@@ -7,24 +7,24 @@ import {
   NEW_LOG,
   NO_LIFETIME,
   type Segment,
-  type SeqRange,
+  type StreamSlice,
   type StreamLifetime,
   type TransactionalLifetimeStore,
   untilSaved,
   withTimeline,
 } from './lifetime.ts';
-import { type Cell, OP_COLUMN_NAMES, type OpRow, TEXT_BYTES, toSequencedOp } from './op-columns.ts';
+import { type ColumnValue, OP_COLUMN_NAMES, type OpRow, TEXT_BYTES, toSequencedOp } from './op-columns.ts';
 import { seen, type SeenOp } from './port.ts';
 import type { KeptId } from './transfer.ts';
 
 /** A statement with a question mark for each value. */
 export interface Sql {
   readonly text: string;
-  readonly values: readonly Cell[];
+  readonly values: readonly ColumnValue[];
 }
 
 /** Values become parameters; other statements become part of the text. */
-export function sql([first = '', ...texts]: TemplateStringsArray, ...parts: readonly (Cell | Sql)[]): Sql {
+export function sql([first = '', ...texts]: TemplateStringsArray, ...parts: readonly (ColumnValue | Sql)[]): Sql {
   const inner = parts.map((part) => (typeof part === 'object' && part !== null ? part : { text: '?', values: [part] }));
   return {
     text: first + inner.map(({ text }, at) => text + texts[at]).join(''),
@@ -213,7 +213,7 @@ export class SqlLifetimeStore implements TransactionalLifetimeStore {
     return row ? (decodeState(row[0]) as Segment) : null;
   }
 
-  async segmentsAbove(places: readonly Omit<SeqRange, 'through'>[]): Promise<(Segment | null)[]> {
+  async segmentsAbove(places: readonly Omit<StreamSlice, 'through'>[]): Promise<(Segment | null)[]> {
     const segments = places.map((): Segment | null => null);
     if (places.length === 0) return segments;
     const rows = await this.#read<[string, string | null]>(sql`
@@ -224,7 +224,7 @@ export class SqlLifetimeStore implements TransactionalLifetimeStore {
     return segments;
   }
 
-  async bytesIn(ranges: readonly SeqRange[], opsMax: number): Promise<number[]> {
+  async bytesIn(ranges: readonly StreamSlice[], opsMax: number): Promise<number[]> {
     if (this.#database.packs) return this.#database.packs.bytesIn(ranges, opsMax);
     const rows = await this.#database.read(sql`
       SELECT ${NTH}, (
@@ -236,7 +236,7 @@ export class SqlLifetimeStore implements TransactionalLifetimeStore {
     return sizes;
   }
 
-  async opsIn(ranges: readonly SeqRange[]): Promise<SeenOp[][]> {
+  async opsIn(ranges: readonly StreamSlice[]): Promise<SeenOp[][]> {
     if (this.#database.packs) return this.#database.packs.opsIn(ranges);
     const columns = verbatim(OP_COLUMN_NAMES.replaceAll(/\w+/g, 'ops.$&'));
     const rows = await this.#database.read(sql`
@@ -365,7 +365,7 @@ export class SqlLifetimeStore implements TransactionalLifetimeStore {
     return sql`${this.#database.jsonRows}(${JSON.stringify(storable)}) given`;
   }
 
-  #givenRanges(ranges: readonly SeqRange[]): Sql {
+  #givenRanges(ranges: readonly StreamSlice[]): Sql {
     return this.#given(ranges.map(({ stream, after, through }) => [stream, after, through]));
   }
 

@@ -7,7 +7,7 @@ import {
   type Segment,
   type StreamLifetime,
 } from './lifetime.ts';
-import { type Cell, cellsOf } from './op-columns.ts';
+import { type ColumnValue, cellsOf } from './op-columns.ts';
 import type { OpStore, SequencedOp } from './port.ts';
 import { numberOf, opsBetween, type Sql, sql, type SqlDatabase } from './sql-lifetime.ts';
 import {
@@ -43,7 +43,7 @@ export interface SqlMoves {
   /** The statements of a transaction that passes the triggers, and fails unless log_move has this version. */
   passing(version: bigint, statements: readonly Sql[]): Sql[];
   /** Inserts the rows whose key is free. `into` is a table with its columns. */
-  insert(into: string, rows: readonly (readonly Cell[])[]): Sql[];
+  insert(into: string, rows: readonly (readonly ColumnValue[])[]): Sql[];
   /** Like OP_COLUMN_NAMES, with the current names of the columns. */
   opColumns(): Promise<string>;
   /** A condition and an order by the bytes of a text column, in the form that the index of the table serves. */

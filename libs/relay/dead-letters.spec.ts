@@ -3,7 +3,7 @@ import { Fault } from '@tidemark/kernel';
 import { ManualTime } from '@tidemark/kernel/testing';
 import { MemoryOpStore, readAll } from '@tidemark/op-store/testing';
 import { encodeEvent, idempotencyKey } from '@tidemark/wire';
-import { DeadLetters } from './dead-letters.ts';
+import { DeadLetterService } from './dead-letters.ts';
 import { routerOf } from './testing/router.ts';
 
 const TENANT = '0';
@@ -12,13 +12,13 @@ const KEY = idempotencyKey(TENANT, 'events', 'e1');
 
 let opStore: MemoryOpStore;
 let broker: MemoryBroker;
-let letters: DeadLetters;
+let letters: DeadLetterService;
 
 beforeEach(async () => {
   const time = new ManualTime();
   opStore = new MemoryOpStore();
   broker = new MemoryBroker({ clock: time, sleeper: time });
-  letters = new DeadLetters(broker, opStore, routerOf(opStore));
+  letters = new DeadLetterService(broker, opStore, routerOf(opStore));
   await broker.openQueue(TENANT, 1n << 30n);
 });
 

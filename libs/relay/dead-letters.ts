@@ -25,7 +25,7 @@ const MARKER = `${OLDER_RELAY}, then drop this letter, which is a request for a 
  * Events that could not become ops, for an operator to look at, replay or drop (BRK-5). A `queue` is the name of a
  * tenant or of a partition.
  */
-export class DeadLetters {
+export class DeadLetterService {
   readonly #broker: Letters;
   readonly #opStore: Log;
   readonly #router: Router;

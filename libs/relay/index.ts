@@ -1,7 +1,7 @@
 export { Consumers, type ConsumersOptions } from './consumers/consumers.ts';
 export { TableConsumers } from './consumers/table-consumers.ts';
 export { CursorWatch } from './cursor-watch.ts';
-export { DeadLetters, letterId } from './dead-letters.ts';
+export { DeadLetterService, letterId } from './dead-letters.ts';
 export { type AnnounceErasure, type EraseOptions, eraseStream } from './erase.ts';
 export { eventOp } from './event-op.ts';
 export { type EventIntake, Intake, intakeBatchSize, type IntakeOptions, MigratingIntake } from './intake.ts';

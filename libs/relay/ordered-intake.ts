@@ -1,4 +1,4 @@
-import type { Consumer, Delivery } from '@tidemark/broker';
+import type { QueueConsumer, Delivery } from '@tidemark/broker';
 import type { Clock, Logger, Sleeper } from '@tidemark/kernel';
 
 export interface OrderedIntakeOptions {
@@ -41,7 +41,7 @@ interface Gap {
  * this process holds all that the broker counts as in flight.
  */
 export class OrderedIntake {
-  readonly #consumer: Consumer;
+  readonly #consumer: QueueConsumer;
   readonly #options: OrderedIntakeOptions;
   /** Fetched and not settled; by seq, each as it was delivered last. */
   readonly #held = new Map<bigint, Delivery>();
@@ -60,7 +60,7 @@ export class OrderedIntake {
   #highest: bigint | null = null;
   #gap: Gap | null = null;
 
-  constructor(consumer: Consumer, options: OrderedIntakeOptions) {
+  constructor(consumer: QueueConsumer, options: OrderedIntakeOptions) {
     this.#consumer = consumer;
     this.#options = options;
   }

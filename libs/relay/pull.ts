@@ -26,7 +26,7 @@ export interface PullServiceOptions extends LiveTailOptions {
 }
 
 /** `{"ops":[...],"next":cursor}` */
-export type Page = TailPage<bigint>;
+export type RelayPage = TailPage<bigint>;
 
 /** A cursor that no reader can have been given: the stream's head is below it (RLY-17). */
 export interface AboveHead {
@@ -39,8 +39,8 @@ export interface Loss {
   readonly lostAfter?: bigint;
 }
 
-export type Pulled = ({ readonly kind: 'page'; readonly page: Page } & Loss) | AboveHead;
-export type Followed = ({ readonly kind: 'events'; readonly events: Events } & Loss) | AboveHead;
+export type PullResult = ({ readonly kind: 'page'; readonly page: RelayPage } & Loss) | AboveHead;
+export type FollowResult = ({ readonly kind: 'events'; readonly events: Events } & Loss) | AboveHead;
 
 /** While a reader only goes on waiting, an answer of this age about the layout will do. */
 const LAYOUT_MS = 10_000;
@@ -69,7 +69,7 @@ export class PullService {
    * whose `next` is `since`: an unmoved cursor is the only sign that the stream has no more. Faults: `overloaded` (too
    * many waiting readers), those of the store.
    */
-  async pull(stream: string, since: bigint, limit: number, waitMs: number, gone: AbortSignal): Promise<Pulled> {
+  async pull(stream: string, since: bigint, limit: number, waitMs: number, gone: AbortSignal): Promise<PullResult> {
     const pulled = await this.#pull(stream, since, limit, waitMs, gone);
     if (pulled.kind !== 'page') return pulled;
     const isAtEnd = limit > 0 && pulled.page.next === since;
@@ -78,7 +78,7 @@ export class PullService {
   }
 
   /** Call it after an empty page. Returns null without a split, or else the ops that have arrived just before it. */
-  async #lastBeforeSplit(stream: string, since: bigint, limit: number): Promise<Page | null> {
+  async #lastBeforeSplit(stream: string, since: bigint, limit: number): Promise<RelayPage | null> {
     const layout = await this.#options.layouts.of(stream);
     if (layout === null) return null;
     const page = await this.#pages.read(stream, since, limit);
@@ -98,7 +98,7 @@ export class PullService {
     return (await known.layout) !== null;
   }
 
-  async #pull(stream: string, since: bigint, limit: number, waitMs: number, gone: AbortSignal): Promise<Pulled> {
+  async #pull(stream: string, since: bigint, limit: number, waitMs: number, gone: AbortSignal): Promise<PullResult> {
     if (limit === 0) return { kind: 'page', page: { bytes: encodePage([], since), next: since } };
     const startedAtMs = this.#options.clock.monotonic();
     const page = await this.#pages.read(stream, since, limit);
@@ -129,7 +129,7 @@ export class PullService {
     since: bigint,
     limit: number,
     endsAtMs: number,
-  ): Promise<Page> {
+  ): Promise<RelayPage> {
     reader.cursor = since;
     for (;;) {
       const seen = reader.wakeups;
@@ -145,7 +145,7 @@ export class PullService {
   }
 
   /** The ops after the cursor as server-sent events. Always checks the cursor. Throws the same faults as a pull. */
-  async follow(stream: string, since: bigint, limit: number, gone: AbortSignal): Promise<Followed> {
+  async follow(stream: string, since: bigint, limit: number, gone: AbortSignal): Promise<FollowResult> {
     const reader = await this.#options.wakeups.wait(stream, gone);
     try {
       const page = await this.#pages.read(stream, since, 1);
@@ -179,7 +179,7 @@ export class PullService {
     };
   }
 
-  async #lossOf(stream: string, cursor: bigint, { next }: Page, limit: number): Promise<Loss> {
+  async #lossOf(stream: string, cursor: bigint, { next }: RelayPage, limit: number): Promise<Loss> {
     const { timelines } = this.#options;
     if (timelines === undefined || cursor <= 0n) return {};
     // A gap may be a timeline that has just begun.
@@ -215,7 +215,7 @@ export class PullService {
 export class Pages {
   readonly #opStore: Pick<OpStore, 'read' | 'readEncoded'>;
   readonly #generation: () => number;
-  readonly #running = new Map<string, Promise<Page>>();
+  readonly #running = new Map<string, Promise<RelayPage>>();
 
   /** `generation` rises whenever a read that began earlier may miss ops that a reader must see. */
   constructor(opStore: Pick<OpStore, 'read' | 'readEncoded'>, generation: () => number) {
@@ -223,7 +223,7 @@ export class Pages {
     this.#generation = generation;
   }
 
-  async read(stream: string, since: bigint, limit: number, bytesMax = PULL_PAGE_BYTES_MAX): Promise<Page> {
+  async read(stream: string, since: bigint, limit: number, bytesMax = PULL_PAGE_BYTES_MAX): Promise<RelayPage> {
     const encoded = this.#opStore.readEncoded && (await this.#opStore.readEncoded(stream, since, limit, bytesMax));
     if (encoded) return encoded;
     const { ops, next } = await this.#opStore.read(stream, since, limit, bytesMax);
@@ -232,7 +232,7 @@ export class Pages {
   }
 
   /** Like `read`, but may join a read that is running. */
-  shared(stream: string, since: bigint, limit: number, bytesMax?: number): Promise<Page> {
+  shared(stream: string, since: bigint, limit: number, bytesMax?: number): Promise<RelayPage> {
     const key = JSON.stringify([this.#generation(), `${since}`, limit, bytesMax, stream]);
     const running = this.#running.get(key);
     if (running !== undefined) return running;

@@ -1,4 +1,4 @@
-import { type RoundBounds, planRound } from './push-round.ts';
+import { type RoundBounds, planPushRound } from './push-round.ts';
 
 const MIB = 1024 * 1024;
 const whole: RoundBounds = { pushesMax: Infinity, transactionOps: null };
@@ -47,7 +47,7 @@ const rows: readonly Row[] = [
 
 test.each(rows)('RLY-8: a round takes %s', (_what, waiting, bounds, taken) => {
   const pushes = waiting.map(([ops = 0, before = 0, bytes = 0]) => ({ ops: { length: ops }, taken: before, bytes }));
-  expect(planRound(pushes, bounds)).toEqual(taken);
+  expect(planPushRound(pushes, bounds)).toEqual(taken);
 });
 
 describe.each([whole, split])('a conditional push, with $transactionOps ops in a transaction', (bounds) => {
@@ -55,10 +55,10 @@ describe.each([whole, split])('a conditional push, with $transactionOps ops in a
   const conditional = { ...plain, ops: { length: 5 }, condition: {} };
 
   test('CON-7: has a round of its own, with all its ops', () => {
-    expect(planRound([conditional, plain], bounds)).toEqual([5]);
+    expect(planPushRound([conditional, plain], bounds)).toEqual([5]);
   });
 
   test('CON-7: ends the round before it, so that no later push overtakes it', () => {
-    expect(planRound([plain, conditional, plain], bounds)).toEqual([1]);
+    expect(planPushRound([plain, conditional, plain], bounds)).toEqual([1]);
   });
 });

@@ -21,7 +21,7 @@ const ROUND_OPS_MAX = 4000;
 const ROUND_BYTES_MAX = 16 * 1024 * 1024;
 
 /** How many ops the next round takes of each push, from the one that waits longest. Later pushes wait on. */
-export function planRound(waiting: readonly WaitingPush[], { pushesMax, transactionOps }: RoundBounds): number[] {
+export function planPushRound(waiting: readonly WaitingPush[], { pushesMax, transactionOps }: RoundBounds): number[] {
   const counts: number[] = [];
   let room = transactionOps ?? ROUND_OPS_MAX;
   let bytes = 0;

@@ -1,7 +1,7 @@
 import { type Clock, CONDITIONAL_OPS_MAX, Fault, type Sleeper, asFault, isInputFault } from '@tidemark/kernel';
 import type { AppendOutcome, ConditionalOutcome, ConditionFailed, OpStore } from '@tidemark/op-store';
 import { type Op, decodePush, encodeOp } from '@tidemark/wire';
-import { planRound } from './push-round.ts';
+import { planPushRound } from './push-round.ts';
 
 export interface Pushed {
   /** Ops of the request, repeated ones included. */
@@ -264,7 +264,7 @@ export class StreamWriter {
 
   #nextRound({ waiting }: Queue): Round {
     const { roundPushesMax: pushesMax = Infinity, transactionOps = null } = this.#options;
-    const pieces = planRound(waiting, { pushesMax, transactionOps }).map((count, at): Piece => {
+    const pieces = planPushRound(waiting, { pushesMax, transactionOps }).map((count, at): Piece => {
       const push = waiting[at] as Push;
       const from = push.taken;
       push.taken += count;

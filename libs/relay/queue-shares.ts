@@ -8,7 +8,7 @@ export interface Shares {
   readonly holders: ReadonlyMap<string, string>;
 }
 
-export interface Part {
+export interface QueueShare {
   /** The queues without a holder that fall to this relay. */
   readonly take: readonly string[];
   /** How many queues it should leave to the others. */
@@ -32,7 +32,7 @@ export function sortForRelay(relay: string, queueNames: readonly string[]): stri
 }
 
 /** Gives each of the `free` queues to the relay that has the fewest, and evens out what is left. */
-export function partOf(relay: string, { relays, holders }: Shares, free: readonly string[]): Part {
+export function partOf(relay: string, { relays, holders }: Shares, free: readonly string[]): QueueShare {
   const counts = new Map(relays.map((one) => [one, 0]));
   const countOf = (one: string): number => counts.get(one)!;
   for (const holder of holders.values()) if (counts.has(holder)) counts.set(holder, countOf(holder) + 1);

@@ -12,7 +12,7 @@ import {
   memberField,
   readJson,
 } from '@tidemark/wire';
-import { DeadLetters } from './dead-letters.ts';
+import { DeadLetterService } from './dead-letters.ts';
 import { Intake } from './intake.ts';
 import { type EventLog, withAppend } from './stream-intake.ts';
 import { routerOf } from './testing/router.ts';
@@ -185,7 +185,7 @@ test('ING-15: a replayed dead letter becomes a reject if another record has take
   world.start();
   expect(await world.rejects()).toEqual([]);
   refusal.mockRestore();
-  const letters = new DeadLetters(world.broker, world.log, world.router);
+  const letters = new DeadLetterService(world.broker, world.log, world.router);
   const [letter] = await letters.list('0', 0n, 1);
   expect(await letters.replay('0', letter!.id)).toMatchObject({ outcome: { kind: 'existing' } });
   expect(await world.rejects()).toEqual([OTHER]);

@@ -10,7 +10,7 @@ import { mapConcurrent } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
 import { type Reject, digestForReject, rejectsTable, sameIdError, truncateForReject } from '@tidemark/tables';
 import {
-  type Field,
+  type RecordField,
   type Op,
   type ReusedId,
   decodeEvent,
@@ -31,7 +31,7 @@ export interface Repeat {
 }
 
 interface Candidate extends Repeat {
-  readonly mayDiffer: readonly Field[];
+  readonly mayDiffer: readonly RecordField[];
 }
 
 interface Log extends Pick<OpStore, 'append' | 'readAhead'> {
@@ -101,7 +101,7 @@ function differs({ op, mayDiffer }: Candidate, stored: Op | null | undefined): b
 }
 
 /** Returns null if the value is not JSON, which a client may have pushed. */
-function contentOf({ value }: Op, mayDiffer: readonly Field[]): bigint | null {
+function contentOf({ value }: Op, mayDiffer: readonly RecordField[]): bigint | null {
   try {
     return fingerprintOf(withoutFields(readJson(value ?? ''), mayDiffer));
   } catch {

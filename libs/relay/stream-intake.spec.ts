@@ -2,7 +2,7 @@ import { LruMap } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { MemoryOpStore, anOp } from '@tidemark/op-store/testing';
 import { encodeEvent } from '@tidemark/wire';
-import { type StreamEnd, StreamIntake } from './stream-intake.ts';
+import { type StreamLamports, StreamIntake } from './stream-intake.ts';
 
 test('LIF-16: events that arrive after a restore win over all from before it, which keep their lamports', async () => {
   const opStore = Object.assign(new MemoryOpStore(), { base: () => 5000n });
@@ -37,7 +37,7 @@ describe('RLY-20: an event after the pushes of a client', () => {
   const RECEIVED_US = 9_000_000n;
 
   /** One term of a relay, which keeps `streamEnds` for its next one. */
-  function open(opStore = new MemoryOpStore(), streamEnds = new LruMap<string, StreamEnd>(1)) {
+  function open(opStore = new MemoryOpStore(), streamEnds = new LruMap<string, StreamLamports>(1)) {
     const metrics = { appended() {}, repeated() {}, parked() {} };
     const options = { opStore, metrics, sleeper: new ManualTime(), random: new SeededRandom(1), log: { warn() {} } };
     const intake = new StreamIntake('0.t', { deadLetter: jest.fn(), nak: jest.fn() }, { ...options, streamEnds });

@@ -1,6 +1,6 @@
 import { Fault } from '@tidemark/kernel';
 import { MemoryOpStore, someOps } from '@tidemark/op-store/testing';
-import type { Page } from './pull.ts';
+import type { RelayPage } from './pull.ts';
 import {
   NOTIFIED_POLL_MS,
   POLL_MS,
@@ -208,7 +208,7 @@ describe('an append wakes who waits', () => {
     await settle(1000);
     expect(all.map(idsIn)).toEqual(all.map(() => ['a']));
     expect(read.mock.calls.length).toBeLessThan(5);
-    const pages = new Set(all.map(({ value }) => (value as { page: Page }).page.bytes));
+    const pages = new Set(all.map(({ value }) => (value as { page: RelayPage }).page.bytes));
     expect(pages.size).toBeLessThan(5);
   });
 

@@ -1,6 +1,6 @@
 import type { Broker } from '@tidemark/broker';
 import { type BackoffShape, type Logger, type Random, asFault, backoffMs } from '@tidemark/kernel';
-import { Readers, type ReadersOptions, type WaitingReader } from '@tidemark/kernel/tail';
+import { WaitingReaders, type ReadersOptions, type WaitingReader } from '@tidemark/kernel/tail';
 import type { ChangeIndex, OpStore } from '@tidemark/op-store';
 import { APPENDED_TOPIC, parseLayoutName } from '@tidemark/wire';
 import { type EventLog, withAppend } from './stream-intake.ts';
@@ -39,7 +39,7 @@ const SUBSCRIBE_RETRY: BackoffShape = { baseMs: 500, ceilingMs: 30_000 };
  */
 export class Wakeups {
   readonly #options: WakeupsOptions;
-  readonly #waiting: Readers<bigint>;
+  readonly #waiting: WaitingReaders<bigint>;
   readonly #poll: AppendPoll;
   readonly #listeners: ((stream: string) => void)[] = [];
   #generation = 0;
@@ -52,7 +52,7 @@ export class Wakeups {
   constructor(options: WakeupsOptions) {
     const { changes } = options;
     this.#options = options;
-    this.#waiting = new Readers(options);
+    this.#waiting = new WaitingReaders(options);
     this.#poll = changes === null ? new HeadsPoll(options, () => this.#waiting.topics()) : new ChangeIndexPoll(changes);
   }
 

@@ -1,4 +1,4 @@
-import type { Field } from '@tidemark/wire';
+import type { RecordField } from '@tidemark/wire';
 
 const TENANT_ID = /^[A-Za-z0-9_-]+$/;
 
@@ -19,7 +19,7 @@ export function isScalar(value: unknown): value is Scalar {
 }
 
 /** Where a check gets its value: from the settings, or from a claim of the sender. */
-export type Source<Literal> =
+export type CheckSource<Literal> =
   | { readonly kind: 'literal'; readonly value: Literal }
   | { readonly kind: 'claim'; readonly name: string };
 
@@ -28,8 +28,8 @@ export type Source<Literal> =
  * values.
  */
 export type CheckClause =
-  | { readonly column: string; readonly kind: 'eq'; readonly from: Source<Scalar> }
-  | { readonly column: string; readonly kind: 'in'; readonly from: Source<readonly Scalar[]> };
+  | { readonly column: string; readonly kind: 'eq'; readonly from: CheckSource<Scalar> }
+  | { readonly column: string; readonly kind: 'in'; readonly from: CheckSource<readonly Scalar[]> };
 
 /** What senders with a role may insert. */
 export interface InsertGrant {
@@ -51,7 +51,7 @@ export type EpochUnit = 's' | 'ms' | 'us' | 'ns';
 export const EPOCH_UNITS: readonly EpochUnit[] = ['s', 'ms', 'us', 'ns'];
 
 /** A field whose time is rewritten in one form. */
-export interface TimestampField extends Field {
+export interface TimestampField extends RecordField {
   /** If null, numbers are not changed. */
   readonly epoch: EpochUnit | null;
 }

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import type { Field } from '@tidemark/wire';
+import type { RecordField } from '@tidemark/wire';
 import { usageFieldsOf } from './fields-read.ts';
 import type { TotalRule } from './fold-rules.ts';
 import { field } from './members.ts';
@@ -21,7 +21,7 @@ export const rejectMembers = {
  * in it are other usage, and would be dropped as repeats.
  */
 export function checkIgnoredFields(
-  ignored: readonly Field[],
+  ignored: readonly RecordField[],
   totals: readonly TotalRule[],
   context: z.core.$RefinementCtx,
 ): void {

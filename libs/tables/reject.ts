@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { SAME_ID } from '@tidemark/kernel';
-import { type Field, type JsonValue, quoteJson, withoutFields, writeJson } from '@tidemark/wire';
+import { type RecordField, type JsonValue, quoteJson, withoutFields, writeJson } from '@tidemark/wire';
 
 /** An event of a table of rejects. */
 export interface Reject {
@@ -30,7 +30,11 @@ export function parseReject(record: string): Reject | null {
 }
 
 /** The SHA-256 that the retries of a rejected record share: of its source, or of it without the `ignored` fields. */
-export function digestForReject(source: string | Uint8Array, record: JsonValue, ignored: readonly Field[]): string {
+export function digestForReject(
+  source: string | Uint8Array,
+  record: JsonValue,
+  ignored: readonly RecordField[],
+): string {
   const content = withoutFields(record, ignored);
   return hash('sha256', content === record ? source : writeJson(content));
 }

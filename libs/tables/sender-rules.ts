@@ -1,5 +1,5 @@
 import type { KeyObject } from 'node:crypto';
-import { type Field, memberField } from '@tidemark/wire';
+import { type RecordField, memberField } from '@tidemark/wire';
 import { HEADER_FIELDS, SIGNED_FORMATS, type SignedFormat } from '@tidemark/wire/vendors';
 
 export const SENDER_FORMATS = ['json', 'cloudevents', 'segment', ...SIGNED_FORMATS] as const;
@@ -27,12 +27,12 @@ export interface SenderSettings {
 export interface FieldList {
   /** The text that messages use. */
   readonly text: string;
-  readonly fields: readonly Field[];
+  readonly fields: readonly RecordField[];
 }
 
-export type IdField = Field | FieldList;
+export type IdField = RecordField | FieldList;
 
-export const fieldList = (fields: readonly Field[]): FieldList => ({
+export const fieldList = (fields: readonly RecordField[]): FieldList => ({
   text: fields.map(({ text }) => text).join(', '),
   fields,
 });
@@ -73,7 +73,7 @@ export function hasVendorIds(table: { sender: SenderSettings | null; idField: Id
   return format !== 'json' && format !== 'cloudevents' && !overridesId(table);
 }
 
-const pathsOf = (id: IdField): Field['path'][] => ('fields' in id ? id.fields : [id]).map(({ path }) => path);
+const pathsOf = (id: IdField): RecordField['path'][] => ('fields' in id ? id.fields : [id]).map(({ path }) => path);
 
 const REJECTED = '_rejected';
 

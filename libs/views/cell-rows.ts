@@ -7,7 +7,7 @@ export const CELL_COLUMNS = 'kind, id, field, member, shape, rank, lamport, site
 
 type CellKey = [kind: string, id: string, field: string, member: string];
 type Version = [rank: bigint, lamport: bigint, site: bigint, seq: bigint];
-export type CellRow = [...CellKey, shape: FieldShape, ...Version, value: string | null];
+export type CellColumns = [...CellKey, shape: FieldShape, ...Version, value: string | null];
 export type SeqRow = [seq: bigint, ...CellKey];
 
 /** How the keys of a page compare to `key`. */
@@ -16,7 +16,7 @@ export function cellsAfter(after: string | null): { readonly key: CellKey; reado
 }
 
 /** Only an empty page is the last. */
-export function toCellPage(rows: readonly CellRow[]): CellPage {
+export function toCellPage(rows: readonly CellColumns[]): CellPage {
   const last = rows.at(-1);
   return { cells: rows.map(toCell), next: last === undefined ? null : JSON.stringify(last.slice(0, 4)) };
 }
@@ -31,7 +31,7 @@ export function isInRanges(seq: bigint, ranges: readonly SeqRange[]): boolean {
   return ranges.some(({ from, to }) => from <= seq && seq <= to);
 }
 
-function toCell([kind, id, field, member, shape, rank, lamport, site, seq, value]: CellRow): StoredCell {
+function toCell([kind, id, field, member, shape, rank, lamport, site, seq, value]: CellColumns): StoredCell {
   const name = { kind, id, field, member, shape };
   if (value !== null) return { ...name, effect: 'register', value, version: { rank, lamport, site, seq } };
   return { ...name, effect: 'remove', seq, ...(lamport > 0n && { added: lamport }) };

@@ -1,5 +1,5 @@
 import {
-  type Field as Place,
+  type RecordField,
   JsonObject,
   type JsonValue,
   findIn,
@@ -15,7 +15,7 @@ import { type Scalar, compareScalars, isScalar, retyped } from './scalars.ts';
 
 /** The conditions on one field or member, which one value must meet together. */
 export interface Demand {
-  readonly place: Place;
+  readonly place: RecordField;
   readonly tests: readonly Test[];
 }
 
@@ -39,7 +39,7 @@ export const mistypedInRecord = (record: JsonValue, where: Where): string | null
 /** Whether the values meet all conditions, or else a member whose type is the only reason why not. */
 export function judge(
   where: Where,
-  valuesAt: (place: Place) => readonly JsonValue[],
+  valuesAt: (place: RecordField) => readonly JsonValue[],
 ): { readonly isMet: boolean; readonly mistyped: string | null } {
   let mistyped: string | null = null;
   for (const demand of demandsOf(where)) {
@@ -67,7 +67,7 @@ export function demandsOf(where: Where): readonly Demand[] {
 }
 
 /** A text that is not a JSON pointer is the name of a member. */
-export const placeOf = (name: string): Place => parseField(name) ?? memberField(name);
+export const placeOf = (name: string): RecordField => parseField(name) ?? memberField(name);
 
 function testOf({ test, value }: Condition): Test {
   const given = storedJson(value);
@@ -91,7 +91,7 @@ export const BODY = 'body';
  * The value at that place, if there is exactly one. A record that is not an object is itself found by the name of its
  * field.
  */
-export function valuesInRecord(record: JsonValue, place: Place): readonly JsonValue[] {
+export function valuesInRecord(record: JsonValue, place: RecordField): readonly JsonValue[] {
   if (place.text === BODY && !(record instanceof JsonObject)) return [record];
   const found = findIn(record, place);
   return found.kind === 'value' ? [found.value] : [];

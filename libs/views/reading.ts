@@ -7,7 +7,7 @@ import {
   type DocumentPage,
   type DocumentPart,
   DocumentTooLarge,
-  type Field,
+  type DocumentField,
   MEMBER_BYTES,
   type Member,
   type MemberName,
@@ -189,7 +189,7 @@ function toMember({ field, member, shape, value, rank, lamport, site, seq }: Cel
   return { field, member, shape, value, version: { rank, lamport, site, seq } };
 }
 
-interface GrowingField extends Field {
+interface GrowingField extends DocumentField {
   readonly members: Map<string, Member>;
 }
 

@@ -1,11 +1,11 @@
 import { compareUtf8 } from '@tidemark/kernel';
-import { type JsonValue, type Field as Place, parseInt64 } from '@tidemark/wire';
+import { type JsonValue, type RecordField, parseInt64 } from '@tidemark/wire';
 import { BODY, judge, storedJson, valuesInRecord } from './conditions.ts';
 import {
   DELETION,
   type Deletions,
   type Document,
-  type Field,
+  type DocumentField,
   type Member,
   type RegisterVersion,
   type Where,
@@ -36,7 +36,7 @@ function undeleted(document: Document): Document {
   const { fields } = document;
   const deletion = fields.get(DELETION.field)?.members.get(DELETION.member);
   if (deletion === undefined) return document;
-  const left = new Map<string, Field>();
+  const left = new Map<string, DocumentField>();
   for (const [name, { shape, members }] of fields) {
     const later = [...members].filter(([, { version }]) => isLater(version, deletion.version));
     if (later.length > 0) left.set(name, { shape, members: new Map(later) });
@@ -66,23 +66,23 @@ export function recordOf({ fields }: Document): JsonValue | undefined {
 }
 
 /** What a condition on that field or member looks at. */
-export const valuesOf = (document: Document, place: Place): readonly JsonValue[] =>
+export const valuesOf = (document: Document, place: RecordField): readonly JsonValue[] =>
   valuesAt(document, recordOf(document), place);
 
-function valuesAt({ fields }: Document, record: JsonValue | undefined, place: Place): readonly JsonValue[] {
+function valuesAt({ fields }: Document, record: JsonValue | undefined, place: RecordField): readonly JsonValue[] {
   if (record !== undefined) return valuesInRecord(record, place);
   const field = fields.get(place.text);
   return field === undefined ? [] : shownValues(field).map(storedJson);
 }
 
-function shownValues({ shape, members }: Field): readonly string[] {
+function shownValues({ shape, members }: DocumentField): readonly string[] {
   if (shape === 'counter') return [String(sumOf(members))];
   const shown = shape === 'latest' ? oldestFirst(members).slice(-1) : [...members.values()];
   return shown.map(({ value }) => value);
 }
 
 /** Sorts by lamport, site and tag. */
-export function oldestFirst(members: Field['members']): Member[] {
+export function oldestFirst(members: DocumentField['members']): Member[] {
   const sorted = [...members].sort(([tagA, { version: a }], [tagB, { version: b }]) => {
     if (a.lamport !== b.lamport) return a.lamport < b.lamport ? -1 : 1;
     if (a.site !== b.site) return a.site < b.site ? -1 : 1;
@@ -95,6 +95,6 @@ export function oldestFirst(members: Field['members']): Member[] {
  * Reducers only write integers into a counter. Any other text was written before the field was declared as one, and
  * counts as 0.
  */
-export function sumOf(members: Field['members']): bigint {
+export function sumOf(members: DocumentField['members']): bigint {
   return [...members.values()].reduce((sum, { value }) => sum + (parseInt64(value) ?? 0n), 0n);
 }

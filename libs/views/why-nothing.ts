@@ -2,7 +2,7 @@ import {
   JsonNumber,
   JsonObject,
   type JsonValue,
-  type Field as Place,
+  type RecordField,
   findIn,
   readJson,
   readTime,
@@ -65,7 +65,7 @@ function reasonOf({ place, tests }: Demand, documents: readonly Document[], none
 }
 
 /** Proposes the spelling that was probably meant, or else names the members that there are. */
-function cureOfAbsence(place: Place, documents: readonly Document[]): string {
+function cureOfAbsence(place: RecordField, documents: readonly Document[]): string {
   const records = documents.map(recordOf).filter((record) => record !== undefined);
   if (records.some((record) => findIn(record, place).kind === 'repeated'))
     return ' once, and a field that is given twice never matches';
@@ -98,7 +98,7 @@ function described(value: JsonValue): string {
   return `the ${typeOf(value)} ${typeof value === 'string' ? shown(value) : shortened(writeJson(value))}`;
 }
 
-function cureOfType(place: Place, bound: Scalar, other: JsonValue): string {
+function cureOfType(place: RecordField, bound: Scalar, other: JsonValue): string {
   if (other instanceof JsonObject) {
     const [name] = other.members.keys();
     return name === undefined ? '' : `, whose fields are written like ${shown(spellingOf([...place.path, name]))}`;

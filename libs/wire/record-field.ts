@@ -1,7 +1,7 @@
 import { JsonObject, type JsonValue } from './json-read.ts';
 
 /** A place in a record, as a setting names it. */
-export interface Field {
+export interface RecordField {
   /** The field as it was written in the settings, for messages. */
   readonly text: string;
   /** Names of members and positions in arrays, from the outside in. */
@@ -9,7 +9,7 @@ export interface Field {
 }
 
 /** Reads the name of a member, or a JSON pointer (RFC 6901), which begins with a slash. Null if the text is neither. */
-export function parseField(text: string): Field | null {
+export function parseField(text: string): RecordField | null {
   if (!text.isWellFormed()) return null;
   if (!text.startsWith('/')) return text === '' ? null : { text, path: [text] };
   if (/~(?![01])/.test(text)) return null;
@@ -21,7 +21,7 @@ export function parseField(text: string): Field | null {
 }
 
 /** The member with that name, even if it begins with a slash. */
-export const memberField = (name: string): Field => ({ text: name, path: [name] });
+export const memberField = (name: string): RecordField => ({ text: name, path: [name] });
 
 type Found =
   | { readonly kind: 'value'; readonly value: JsonValue }
@@ -29,7 +29,7 @@ type Found =
   /** A member on the path is given twice, and readers disagree about which one counts. */
   | { readonly kind: 'repeated' };
 
-export function findIn(record: JsonValue, { path }: Field): Found {
+export function findIn(record: JsonValue, { path }: RecordField): Found {
   let value: JsonValue | undefined = record;
   for (const step of path) {
     if (value instanceof JsonObject && value.repeated.includes(step)) return { kind: 'repeated' };
@@ -45,7 +45,7 @@ function childOf(value: JsonValue, step: string): JsonValue | undefined {
 }
 
 /** Returns the value itself if it has none of the fields. */
-export function withoutFields(value: JsonValue, fields: readonly Field[]): JsonValue {
+export function withoutFields(value: JsonValue, fields: readonly RecordField[]): JsonValue {
   return fields.reduce((rest: JsonValue, { path }) => withoutPath(rest, path), value);
 }
 

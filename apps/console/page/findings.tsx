@@ -1,4 +1,4 @@
-import { checkFlow, type Facts, mayNameTable, type StreamFacts } from '@tidemark/wire/checks';
+import { checkFlow, type HealthFacts, mayNameTable, type StreamFacts } from '@tidemark/wire/checks';
 import type { FoldedStream, StreamGaps, TablesReport } from '@tidemark/wire/responses';
 import { get, list, type List, type Page, whole } from './api.ts';
 import { CONSUMERS } from './consumers.tsx';
@@ -9,7 +9,7 @@ import { Text } from './widgets.tsx';
 
 /** What the overview has loaded anyway. */
 type Known = Pick<
-  Facts,
+  HealthFacts,
   'services' | 'queues' | 'worker' | 'different_duplicates' | 'rejected_records' | 'truncated_seqs'
 > & {
   readonly foremost: readonly StreamRow[];

@@ -3,7 +3,7 @@ import type { LifetimeParts, Retention } from '@tidemark/lifetime';
 import type { Layouts, OpStore, PrefixRegistry } from '@tidemark/op-store';
 import type {
   AnnounceErasure,
-  DeadLetters,
+  DeadLetterService,
   EventIntake,
   PresenceService,
   PullService,
@@ -27,7 +27,7 @@ import { IntakeController } from './intake.controller.ts';
 import { DeadLettersController } from './dead-letters.controller.ts';
 import { ConditionalPushController, OpsController } from './ops.controller.ts';
 import { PushesController } from './pushes.controller.ts';
-import { type Queues, QueuesController } from './queues.controller.ts';
+import { type QueueStatsSource, QueuesController } from './queues.controller.ts';
 import { PrefixController, PresenceController } from './replicas.controller.ts';
 import { TableIntakeController, type TableIntakeParts } from './table-intake.controller.ts';
 import { type RunningWebhooks, WebhooksController } from './webhooks/webhooks.controller.ts';
@@ -72,12 +72,12 @@ export interface RelayServices {
   /** Null if this relay takes no events from the broker. */
   readonly events: {
     readonly intake: EventIntake;
-    readonly deadLetters: DeadLetters;
+    readonly deadLetters: DeadLetterService;
     readonly tableIntake: TableIntakeParts;
   } | null;
   readonly announceErasure: AnnounceErasure;
   /** Null if this relay takes no events from the broker. */
-  readonly queues: Queues | null;
+  readonly queues: QueueStatsSource | null;
   readonly metrics: Metrics;
   readonly scale: ScaleSource;
   readonly stopping: AbortSignal;

@@ -2,7 +2,7 @@ import { Controller, Delete, Get, HttpCode, Inject, Param, Post, Query, Req } fr
 import type { FastifyRequest } from 'fastify';
 import type { DeadLetter as Letter } from '@tidemark/broker';
 import { Fault } from '@tidemark/kernel';
-import { type DeadLetters, letterId } from '@tidemark/relay';
+import { type DeadLetterService, letterId } from '@tidemark/relay';
 import { callOf, type Logger, once } from '@tidemark/service-kit';
 import { decodeEvent, parseListLimit, tenantOfQueue } from '@tidemark/wire';
 import type { DeadLetter, Paged, Replayed } from '@tidemark/wire/responses';
@@ -14,10 +14,10 @@ import { DEAD_LETTERS, LOG } from './tokens.ts';
  */
 @Controller('v1/dead-letters/:tenant')
 export class DeadLettersController {
-  readonly #letters: DeadLetters;
+  readonly #letters: DeadLetterService;
   readonly #log: Pick<Logger, 'warn'>;
 
-  constructor(@Inject(DEAD_LETTERS) letters: DeadLetters, @Inject(LOG) log: Pick<Logger, 'warn'>) {
+  constructor(@Inject(DEAD_LETTERS) letters: DeadLetterService, @Inject(LOG) log: Pick<Logger, 'warn'>) {
     this.#letters = letters;
     this.#log = log;
   }

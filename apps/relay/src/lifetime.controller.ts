@@ -9,7 +9,7 @@ import {
   type Holder,
   LEASE_SECS_MAX,
   type LifetimeParts,
-  Readers,
+  NamedReaders,
   recover,
   type Retention,
 } from '@tidemark/lifetime';
@@ -60,20 +60,20 @@ export class LifetimeController {
     // Otherwise the lease in the old stream holds the partitions too.
     if ((await this.#parts.database.head(stream)) === 0n)
       await refuseIfSplit(this.#layouts, stream, 'nothing is held; take a lease on each of them');
-    const untilMs = await new Readers(this.#parts).hold(stream, name, through, leaseMs);
+    const untilMs = await new NamedReaders(this.#parts).hold(stream, name, through, leaseMs);
     return readerOf({ kind: 'reader', name, through, untilMs });
   }
 
   @Delete('streams/:stream/readers/:name')
   @HttpCode(204)
   async release(@Param('stream') stream: string, @Param('name') name: string): Promise<void> {
-    for (const one of await this.#layouts.streamsOf(stream)) await new Readers(this.#parts).release(one, name);
+    for (const one of await this.#layouts.streamsOf(stream)) await new NamedReaders(this.#parts).release(one, name);
   }
 
   @Get('log/readers')
   async list(@Query() query: Record<string, unknown>): Promise<HeldStreams> {
     const limit = Math.min(parseListLimit(once(query, 'limit')), 1000);
-    const { folds, streams, next } = await new Readers(this.#parts).list(
+    const { folds, streams, next } = await new NamedReaders(this.#parts).list(
       once(query, 'after') ?? null,
       limit,
       orderOf(query),
@@ -87,7 +87,7 @@ export class LifetimeController {
   @Delete('log/folds/:name')
   @HttpCode(204)
   async removeFold(@Param('name') name: string, @Req() request: FastifyRequest): Promise<void> {
-    await new Readers(this.#parts).removeFold(name);
+    await new NamedReaders(this.#parts).removeFold(name);
     this.#parts.log.warn({ ...callOf(request), fold: name }, 'fold removed: it no longer blocks retention');
   }
 

@@ -8,7 +8,7 @@ import {
   parseRules,
   recogniseCopy,
   Retention,
-  type Rule,
+  type RetentionRule,
   Timelines,
   wholeLog,
 } from '@tidemark/lifetime';
@@ -78,7 +78,7 @@ async function unrecognisedRestores({ lifetime }: LifetimeParts): Promise<string
   return warning === null ? [] : [warning];
 }
 
-export async function readRules(file: string, hasArchive: boolean): Promise<Rule[]> {
+export async function readRules(file: string, hasArchive: boolean): Promise<RetentionRule[]> {
   try {
     return parseRules(await readFile(file), hasArchive);
   } catch (thrown) {
@@ -88,7 +88,7 @@ export async function readRules(file: string, hasArchive: boolean): Promise<Rule
 
 function openRetention(
   parts: RelayLifetimeParts,
-  rules: (() => Promise<Rule[]>) | null,
+  rules: (() => Promise<RetentionRule[]>) | null,
   everyMs: number,
   metrics: Metrics,
 ): Retention {

@@ -8,16 +8,16 @@ import type { Paged, Queue } from '@tidemark/wire/responses';
 import { QUEUES } from './tokens.ts';
 
 /** The part of a broker that opens no consumer and takes nothing from a queue. */
-export type Queues = Pick<Broker, 'queues' | 'statsOf' | 'leaseTerms'>;
+export type QueueStatsSource = Pick<Broker, 'queues' | 'statsOf' | 'leaseTerms'>;
 
 const PAGE_MAX = 100;
 
 /** Shows operators how full each tenant's queues are. */
 @Controller('v1/queues')
 export class QueuesController {
-  readonly #broker: Queues;
+  readonly #broker: QueueStatsSource;
 
-  constructor(@Inject(QUEUES) broker: Queues) {
+  constructor(@Inject(QUEUES) broker: QueueStatsSource) {
     this.#broker = broker;
   }
 

@@ -1,10 +1,10 @@
 // Builds the facts of an honest month, which a test then changes.
 import { parseAccepted } from '../accept.ts';
 import { decideInvoice, INVOICE_CAUSES } from '../decide.ts';
-import type { Facts, Strays, Usage } from '../facts.ts';
+import type { InvoiceFacts, Strays, Usage } from '../facts.ts';
 import type { Invoice, InvoiceQuery } from '../file.ts';
 import { labelOf, parsePeriod } from '../period.ts';
-import type { Row } from '../rows.ts';
+import type { InvoiceRow } from '../rows.ts';
 import { NONE_UNSTORED, type Unstored } from '../unstored.ts';
 
 /** One row as `[customer, count, sum.price]`. */
@@ -17,12 +17,12 @@ export interface Month extends UsageChanges {
   readonly accept?: string;
   readonly closeBefore?: string;
   readonly columns?: readonly string[];
-  readonly response?: Partial<Facts['response']>;
+  readonly response?: Partial<InvoiceFacts['response']>;
   /** How the month before differs from what was billed for it. */
   readonly previous?: UsageChanges;
   readonly strays?: Partial<Strays>;
   readonly unstored?: Partial<Unstored>;
-  readonly watermark?: Partial<Facts['watermark']>;
+  readonly watermark?: Partial<InvoiceFacts['watermark']>;
   readonly erasedThrough?: string;
   readonly isBeingReplaced?: boolean;
   readonly nowMs?: number;
@@ -33,7 +33,7 @@ export const COLUMNS = ['period', 'adjustment', 'customer', 'count', 'sum.price'
 const ONE_CALL: readonly Line[] = [['acme', 1, '1.50']];
 
 /** Returns the facts of the last month. The earlier ones, from January 2025 on, are billed whatever their verdict. */
-export function factsOf(...months: readonly Month[]): Facts {
+export function factsOf(...months: readonly Month[]): InvoiceFacts {
   const invoices = months.slice(0, -1).map((_, at) => decideInvoice(factsOf(...months.slice(0, at + 1))).invoice);
   const month = months.at(-1) ?? {};
   const period = parsePeriod({ month: `2025-0${months.length}` }, 0);
@@ -87,7 +87,7 @@ function usageOf(
   return { rows, warnings, timeless, leftOut };
 }
 
-function groupRows(invoices: readonly Invoice[]): Map<string, Row[]> {
+function groupRows(invoices: readonly Invoice[]): Map<string, InvoiceRow[]> {
   return Map.groupBy(
     invoices.flatMap(({ rows }) => rows),
     ({ period }) => period,

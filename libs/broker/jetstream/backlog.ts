@@ -1,7 +1,7 @@
 import { Semaphore } from '@tidemark/kernel';
 import { parsePartitionName } from '@tidemark/wire';
 import type { BacklogWatch } from '../port.ts';
-import type { Session } from './connect.ts';
+import type { NatsSession } from './connect.ts';
 import type { Durable } from './durable.ts';
 import type { Notifications } from './notify.ts';
 import type { Queues } from './queues.ts';
@@ -24,13 +24,13 @@ const CHECKS_WAIT_MS = 250;
 
 /** Tells the watchers of all processes which queues get messages. */
 export class QueueNews {
-  readonly #session: Session;
+  readonly #session: NatsSession;
   readonly #notifications: Notifications;
   readonly #toldAtMs = new Map<string, number>();
   readonly #listeners = new Set<(queueName: string) => void>();
   #isSubscribed = false;
 
-  constructor(session: Session, notifications: Notifications) {
+  constructor(session: NatsSession, notifications: Notifications) {
     this.#session = session;
     this.#notifications = notifications;
   }
@@ -58,7 +58,7 @@ export class QueueNews {
 }
 
 export interface BacklogParts {
-  readonly session: Session;
+  readonly session: NatsSession;
   readonly queues: Queues;
   readonly news: QueueNews;
   durableOf(queueName: string): Durable;

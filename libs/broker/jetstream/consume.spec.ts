@@ -2,7 +2,7 @@ import { ManualTime, until } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import type { Msg } from 'nats';
 import type { Link } from './connect.ts';
-import { type Pulled, Pulls } from './consume.ts';
+import { type PulledMessages, Pulls } from './consume.ts';
 import {
   LONG_MS,
   SpecBroker,
@@ -124,7 +124,7 @@ beforeEach(() => {
   pulls = new Pulls(link as unknown as Link, 'ask', '_INBOX');
 });
 
-const pull = (batch: number, expiresMs: number): Promise<Pulled> =>
+const pull = (batch: number, expiresMs: number): Promise<PulledMessages> =>
   pulls.pull({ batch, expiresMs, bytesMax: 1000 }, stop.signal);
 const message = (status?: number): Msg => (status === undefined ? {} : { headers: { code: status } }) as Msg;
 const turns = () => new Promise((resolve) => setImmediate(resolve));

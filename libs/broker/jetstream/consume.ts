@@ -1,12 +1,12 @@
 import { Fault } from '@tidemark/kernel';
 import { type Msg, type Subscription, createInbox } from 'nats';
-import type { Consumer, Delivery } from '../port.ts';
-import type { Link, Session } from './connect.ts';
+import type { QueueConsumer, Delivery } from '../port.ts';
+import type { Link, NatsSession } from './connect.ts';
 import type { DeadLetters } from './dead-letters.ts';
 import type { Durable } from './durable.ts';
 import { throwFault } from './errors.ts';
 import { keyOf } from './publish.ts';
-import { FETCH_BYTES_MAX, type Names } from './topology.ts';
+import { FETCH_BYTES_MAX, type NatsNames } from './topology.ts';
 import type { Trimmer } from './trim.ts';
 
 const NS_PER_MS = 1_000_000;
@@ -31,9 +31,9 @@ export interface ConsumerParts {
 }
 
 /** One process's use of a durable consumer. */
-export class JetStreamConsumer implements Consumer {
+export class JetStreamConsumer implements QueueConsumer {
   readonly #durable: Durable;
-  readonly #session: Session;
+  readonly #session: NatsSession;
   readonly #trimmer: Trimmer;
   readonly #deadLetters: DeadLetters;
   readonly #onClose: () => void;
@@ -41,7 +41,7 @@ export class JetStreamConsumer implements Consumer {
   readonly #closed = new AbortController();
   #loggedRefusal = '';
 
-  constructor(durable: Durable, session: Session, { trimmer, deadLetters, onClose }: ConsumerParts) {
+  constructor(durable: Durable, session: NatsSession, { trimmer, deadLetters, onClose }: ConsumerParts) {
     this.#durable = durable;
     this.#session = session;
     this.#trimmer = trimmer;
@@ -211,7 +211,7 @@ type PullEnd =
   /** The durable consumer does not exist, or has no leader. */
   | 'gone';
 
-export interface Pulled {
+export interface PulledMessages {
   readonly messages: readonly Msg[];
   readonly end: PullEnd;
   /** The server's status and words, if it refused the request. */
@@ -255,7 +255,7 @@ export class Pulls {
     this.#inboxPrefix = inboxPrefix;
   }
 
-  async pull(request: PullRequest, signal: AbortSignal): Promise<Pulled> {
+  async pull(request: PullRequest, signal: AbortSignal): Promise<PulledMessages> {
     const pull = this.#idle.pop() ?? new Pull(this.#link, this.#subject, createInbox(this.#inboxPrefix));
     const batch = Math.min(request.batch, this.#batchMax);
     const pulled = await pull.run({ ...request, batch }, signal);
@@ -295,7 +295,7 @@ class Pull {
     });
   }
 
-  async run({ batch, expiresMs, bytesMax }: PullRequest, signal: AbortSignal): Promise<Pulled> {
+  async run({ batch, expiresMs, bytesMax }: PullRequest, signal: AbortSignal): Promise<PulledMessages> {
     const ended = Promise.withResolvers<PullEnd>();
     this.#messages = [];
     this.#batch = batch;
@@ -369,7 +369,12 @@ interface AckableDelivery extends Delivery {
 const FROM_END = { attempt: 5, seq: 4, time: 2 };
 const NEW_FORM_LENGTH = 11;
 
-function deliveryOf(message: Msg, { queueName, queue }: Durable, names: Names, disconnects: number): AckableDelivery {
+function deliveryOf(
+  message: Msg,
+  { queueName, queue }: Durable,
+  names: NatsNames,
+  disconnects: number,
+): AckableDelivery {
   const subject = message.reply ?? '';
   return {
     topic: { queueName, table: names.tableOf(message.subject) },

@@ -1,11 +1,11 @@
 import { Fault } from '@tidemark/kernel';
 import { type MsgHdrs, type StoredMsg, headers } from 'nats';
 import type { DeadLetter, Delivery } from '../port.ts';
-import type { Session } from './connect.ts';
+import type { NatsSession } from './connect.ts';
 import { REFUSED, refusalNumber, throwFault } from './errors.ts';
 import { HEADER_BYTES_MAX, escapeKey, sendOnce, unescapeKey } from './publish.ts';
 import type { Queues } from './queues.ts';
-import type { Names } from './topology.ts';
+import type { NatsNames } from './topology.ts';
 
 const QUEUE = 'Tidemark-Queue';
 const SEQ = 'Tidemark-Seq';
@@ -18,10 +18,10 @@ const REASON_LENGTH_MAX = 2048;
 
 /** Messages that could not be processed, in a stream of their own: body and table as they were, the rest in headers. */
 export class DeadLetters {
-  readonly #session: Session;
+  readonly #session: NatsSession;
   readonly #queues: Queues;
 
-  constructor(session: Session, queues: Queues) {
+  constructor(session: NatsSession, queues: Queues) {
     this.#session = session;
     this.#queues = queues;
   }
@@ -128,7 +128,11 @@ function escapeReason(reason: string): string {
   return escapeKey(kept.toWellFormed());
 }
 
-function deadLetterOf({ seq, subject, header, data, time }: StoredMsg, queueName: string, names: Names): DeadLetter {
+function deadLetterOf(
+  { seq, subject, header, data, time }: StoredMsg,
+  queueName: string,
+  names: NatsNames,
+): DeadLetter {
   const valueOf = (name: string) => (header?.has(name) ? unescapeKey(header.get(name)) : undefined);
   return {
     id: BigInt(seq),

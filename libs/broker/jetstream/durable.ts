@@ -1,14 +1,14 @@
 import { Fault } from '@tidemark/kernel';
 import { type ConsumerInfo, DeliverPolicy } from 'nats';
 import type { ConsumerOptions } from '../port.ts';
-import type { Session } from './connect.ts';
+import type { NatsSession } from './connect.ts';
 import { REFUSED, refusalNumber, throwFault } from './errors.ts';
 import type { Queue, Queues } from './queues.ts';
 import { durableDifferences, wantedDurable } from './topology.ts';
 import { type AckedQueue, type Trimmer, floorOf } from './trim.ts';
 
 /** Where a queue and its consumer were at one look. */
-export interface Position {
+export interface ConsumerPosition {
   /** The seq of the newest message. */
   readonly last: bigint;
   /** The consumer knows of messages that it has not acked. It learns of a new one a moment late. */
@@ -21,7 +21,7 @@ export interface Position {
 export class Durable {
   readonly queueName: string;
   readonly #options: ConsumerOptions;
-  readonly #session: Session;
+  readonly #session: NatsSession;
   readonly #queues: Queues;
   readonly #trimmer: Trimmer;
   readonly #stream: string;
@@ -30,7 +30,7 @@ export class Durable {
   /** Everything up to here was acked at the last look: where to continue if the consumer is deleted. */
   #floor = 0n;
 
-  constructor(queueName: string, options: ConsumerOptions, session: Session, queues: Queues, trimmer: Trimmer) {
+  constructor(queueName: string, options: ConsumerOptions, session: NatsSession, queues: Queues, trimmer: Trimmer) {
     this.queueName = queueName;
     this.#options = options;
     this.#session = session;
@@ -85,7 +85,7 @@ export class Durable {
    * Creates the consumer if it is missing: at the oldest message that others have not acked, or where it was when it
    * was deleted.
    */
-  async restore(): Promise<Position> {
+  async restore(): Promise<ConsumerPosition> {
     const queue = await this.#queues.get(this.queueName);
     const isNew = this.#queue.name !== queue.name;
     if (isNew || this.#floor > queue.info.state.last_seq) this.#floor = 0n;

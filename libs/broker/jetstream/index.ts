@@ -4,7 +4,7 @@ import {
   BODY_BYTES_MAX_DEFAULT,
   type BacklogWatch,
   type Broker,
-  type Consumer,
+  type QueueConsumer,
   type ConsumerOptions,
   type DeadLetter,
   type Lease,
@@ -25,7 +25,7 @@ import { JetStreamBacklog, QueueNews } from './backlog.ts';
 import {
   type ConnectionSettings,
   Link,
-  type Session,
+  type NatsSession,
   checkVersion,
   connectionOptions,
   versionWarnings,
@@ -40,7 +40,7 @@ import { Notifications } from './notify.ts';
 import { HEADER_BYTES_MAX, Publisher } from './publish.ts';
 import { type Queue, Queues } from './queues.ts';
 import { checkRoom } from './room.ts';
-import { Names, leaseStream } from './topology.ts';
+import { NatsNames, leaseStream } from './topology.ts';
 import { Trimmer, type Unsettled } from './trim.ts';
 
 export interface JetStreamBrokerOptions extends ConnectionSettings, Runtime {
@@ -73,12 +73,12 @@ const PATIENCE_MS = 15_500;
 export async function connectJetStreamBroker(options: JetStreamBrokerOptions): Promise<Broker> {
   const { clock, sleeper, random, log, replicas, manageStreams: managed = true } = options;
   const { duplicateWindowMs = DUPLICATE_WINDOW_MS, timeoutMs = TIMEOUT_MS } = options;
-  const names = new Names(options.prefix ?? PREFIX_DEFAULT);
+  const names = new NatsNames(options.prefix ?? PREFIX_DEFAULT);
   const linkParts = { clock, sleeper, log, requestPatienceMs: 2 * timeoutMs };
   const link = await Link.open(connectionOptions(options, names.prefix, random), linkParts);
   try {
     checkVersion(link.connection.info?.version ?? '');
-    const session: Session = {
+    const session: NatsSession = {
       link,
       names,
       managed,
@@ -115,7 +115,7 @@ class JetStreamBroker implements Broker {
   readonly duplicateWindowMs: number;
   readonly bodyBytesMax: number;
   readonly bodyLimitCause: string | undefined;
-  readonly #session: Session;
+  readonly #session: NatsSession;
   readonly #queues: Queues;
   readonly #trimmer: Trimmer;
   readonly #continuity: Continuity;
@@ -125,11 +125,11 @@ class JetStreamBroker implements Broker {
   readonly #notifications: Notifications;
   readonly #news: QueueNews;
   readonly #ages: QueueAges;
-  readonly #consumers = new Set<Consumer>();
+  readonly #consumers = new Set<QueueConsumer>();
   readonly #writing = new Set<Promise<unknown>>();
   #closed = false;
 
-  constructor(session: Session, queues: Queues, leases: Leases, bodyBytesMax: number) {
+  constructor(session: NatsSession, queues: Queues, leases: Leases, bodyBytesMax: number) {
     this.duplicateWindowMs = session.settings.duplicateWindowMs;
     this.bodyBytesMax = bodyBytesMax;
     const isOfServer = bodyBytesMax + HEADER_BYTES_MAX === session.link.connection.info?.max_payload;
@@ -188,13 +188,13 @@ class JetStreamBroker implements Broker {
     return outcome;
   }
 
-  async consume(queueName: string, options: ConsumerOptions): Promise<Consumer> {
+  async consume(queueName: string, options: ConsumerOptions): Promise<QueueConsumer> {
     this.#checkOpen();
     checkQueueName(queueName);
     checkWellFormed(options.name, 'consumer name');
     const durable = new Durable(queueName, options, this.#session, this.#queues, this.#trimmer);
     await durable.restore();
-    const consumer: Consumer = new JetStreamConsumer(durable, this.#session, {
+    const consumer: QueueConsumer = new JetStreamConsumer(durable, this.#session, {
       trimmer: this.#trimmer,
       deadLetters: this.#deadLetters,
       onClose: () => this.#consumers.delete(consumer),

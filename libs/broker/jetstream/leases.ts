@@ -1,6 +1,6 @@
 import { type Clock, Fault, LruMap } from '@tidemark/kernel';
 import type { Lease } from '../port.ts';
-import type { Session } from './connect.ts';
+import type { NatsSession } from './connect.ts';
 import { REFUSED, refusalNumber, throwFault } from './errors.ts';
 
 /** The stored state of a lease. */
@@ -27,12 +27,12 @@ interface Held {
  *     others           see it ───────────── ttl ─────────────▶ may replace it
  */
 export class Leases {
-  readonly #session: Session;
+  readonly #session: NatsSession;
   readonly #sightings: Sightings;
   /** The last state of each lease that was seen or written, by subject, unless that state released the lease. */
   readonly #holders = new Map<string, { readonly owner: string; readonly endsAtMs: number }>();
 
-  private constructor(session: Session) {
+  private constructor(session: NatsSession) {
     this.#session = session;
     this.#sightings = new Sightings(session.clock);
     session.link.connection.subscribe(session.names.leaseSubjects, {
@@ -46,7 +46,7 @@ export class Leases {
   }
 
   /** Subscribes before the first question, so that the time of a dead holder is already running. */
-  static async open(session: Session): Promise<Leases> {
+  static async open(session: NatsSession): Promise<Leases> {
     const leases = new Leases(session);
     await session.link.flush().catch(throwFault);
     return leases;

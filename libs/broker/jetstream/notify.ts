@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import { type NotificationWatch, canNotify } from '../port.ts';
-import type { Link, Session } from './connect.ts';
+import type { Link, NatsSession } from './connect.ts';
 import { throwFault } from './errors.ts';
-import type { Names } from './topology.ts';
+import type { NatsNames } from './topology.ts';
 
 /** Bytes that may wait for the end of a turn, or for a server that does not read; more is dropped. */
 const PENDING_BYTES_MAX = 1024 * 1024;
@@ -20,12 +20,12 @@ interface Notification {
  */
 export class Notifications {
   readonly #link: Link;
-  readonly #names: Names;
+  readonly #names: NatsNames;
   /** The notifications of this turn, in order and without repeats. */
   readonly #pending = new Map<string, Notification>();
   #pendingBytes = 0;
 
-  constructor({ link, names }: Session) {
+  constructor({ link, names }: NatsSession) {
     this.#link = link;
     this.#names = names;
   }

@@ -1,7 +1,7 @@
 import { Fault } from '@tidemark/kernel';
 import { type JetStreamClient, type JetStreamPublishOptions, type MsgHdrs, type PubAck, headers } from 'nats';
 import { type PublishOptions, type PublishOutcome, type Topic, tooLarge } from '../port.ts';
-import type { Session } from './connect.ts';
+import type { NatsSession } from './connect.ts';
 import { IdNotSettled, isNoResponders, outcomeOf } from './errors.ts';
 import type { Queues } from './queues.ts';
 import type { Trimmer } from './trim.ts';
@@ -29,12 +29,12 @@ class NoQueue extends Error {}
 
 /** Stores messages under ids, so that a message is stored once however often it is sent. */
 export class Publisher {
-  readonly #session: Session;
+  readonly #session: NatsSession;
   readonly #queues: Queues;
   readonly #trimmer: Trimmer;
   readonly #bodyBytesMax: number;
 
-  constructor(session: Session, queues: Queues, trimmer: Trimmer, bodyBytesMax: number) {
+  constructor(session: NatsSession, queues: Queues, trimmer: Trimmer, bodyBytesMax: number) {
     this.#session = session;
     this.#queues = queues;
     this.#trimmer = trimmer;

@@ -2,7 +2,7 @@ import { Fault, compareUtf8 } from '@tidemark/kernel';
 import { parsePartitionName } from '@tidemark/wire';
 import type { ConsumerInfo, PubAck, StoredMsg, StreamInfo } from 'nats';
 import { INTAKE_CONSUMER, type QueueFinding, type QueueStats, checkQueueName } from '../port.ts';
-import type { Session } from './connect.ts';
+import type { NatsSession } from './connect.ts';
 import { REFUSED, refusalNumber, throwFault } from './errors.ts';
 import {
   type WantedStream,
@@ -27,7 +27,7 @@ export interface Queue {
 }
 
 /** How far an incarnation of a queue is known to have come. */
-export interface Progress {
+export interface QueueProgress {
   readonly base: bigint;
   /** The server's number of the newest message. */
   readonly last: number;
@@ -46,20 +46,20 @@ const BYTES_DEFAULT = 4 * 1024 * 1024;
 
 /** The streams of the queues, and the one of the leases. */
 export class Queues {
-  readonly #session: Session;
+  readonly #session: NatsSession;
   /** Budgets that this process asked for. */
   readonly #budgets = new Map<string, bigint>();
-  readonly #progress = new Map<string, Progress>();
+  readonly #progress = new Map<string, QueueProgress>();
   /** The risks of each stream when it was last read. */
   readonly #risks = new Map<string, readonly string[]>();
   /** The oldest message of each queue when it was last looked up, by queue name. */
   readonly #oldest = new Map<string, { readonly from: bigint; readonly storedAtMs: number }>();
   /** The partitions' queues that passed their last verification, with their stats if they were empty after it. */
-  readonly #verified = new Map<string, { readonly progress: Progress | undefined; stats?: QueueStats }>();
+  readonly #verified = new Map<string, { readonly progress: QueueProgress | undefined; stats?: QueueStats }>();
   #unrepaired: readonly QueueFinding[] = [];
   #turn = 0;
 
-  constructor(session: Session) {
+  constructor(session: NatsSession) {
     this.#session = session;
   }
 
@@ -186,12 +186,12 @@ export class Queues {
     return queue;
   }
 
-  progressOf(queueName: string): Progress | undefined {
+  progressOf(queueName: string): QueueProgress | undefined {
     return this.#progress.get(queueName);
   }
 
   /** Records where a response says that the queue ends. `before` is the progress from before its request was sent. */
-  #noteEnd(queueName: string, before: Progress | undefined, last: number): void {
+  #noteEnd(queueName: string, before: QueueProgress | undefined, last: number): void {
     const now = this.progressOf(queueName);
     if (!now || now.base !== before?.base || now.setbacks !== before.setbacks) return;
     if (last < before.last) this.#progress.set(queueName, { ...now, last, setbacks: now.setbacks + 1 });
@@ -202,7 +202,7 @@ export class Queues {
    * The seq of a published message. If the server's number is not above the last one before the publish, the queue was
    * created again or has gone back.
    */
-  async seqOf(queueName: string, before: Progress | undefined, { seq, duplicate }: PubAck): Promise<bigint> {
+  async seqOf(queueName: string, before: QueueProgress | undefined, { seq, duplicate }: PubAck): Promise<bigint> {
     if (!before || (!duplicate && seq <= before.last)) {
       await this.find(queueName);
       this.#noteEnd(queueName, before, seq - 1);

@@ -1,6 +1,6 @@
 import { Fault } from '@tidemark/kernel';
 import type { JetStreamAccountStats } from 'nats';
-import type { Session } from './connect.ts';
+import type { NatsSession } from './connect.ts';
 import { REFUSED, faultOf, refusalNumber, throwFault } from './errors.ts';
 import type { Queues } from './queues.ts';
 import { type WantedStream, deadLetterStream, queueStream } from './topology.ts';
@@ -23,7 +23,7 @@ const MIB = 2 ** 20;
  * unused, with the room that the next tenant needs. They cannot be deleted, since another ingest may publish to them.
  */
 export async function checkRoom(
-  session: Session,
+  session: NatsSession,
   queues: Queues,
   names: readonly string[],
   bytesMax: bigint,
@@ -37,7 +37,7 @@ export async function checkRoom(
 }
 
 async function measureNeed(
-  session: Session,
+  session: NatsSession,
   queues: Queues,
   names: readonly string[],
   bytesMax: bigint,
@@ -57,7 +57,7 @@ async function measureNeed(
 }
 
 /** An account may have separate limits for each number of replicas. */
-async function fetchUsage({ link, manager, names, settings }: Session, queues: Queues): Promise<Usage> {
+async function fetchUsage({ link, manager, names, settings }: NatsSession, queues: Queues): Promise<Usage> {
   const account = await link.request(() => manager.getAccountInfo()).catch(throwFault);
   if (!account.tiers) return account;
   const tiers: Readonly<Record<string, Usage | undefined>> = account.tiers;

@@ -1,6 +1,6 @@
-import { Names } from './topology.ts';
+import { NatsNames } from './topology.ts';
 
-const names = new Names('tidemark');
+const names = new NatsNames('tidemark');
 const ODD = ['acme', 'a.b', 'x *>', '%2E', '=2E', 'Ünï', '🙂', 'nul\0l', '../up', 'INGEST_0', 'a_INGEST_b'];
 
 test.each(ODD)('SEC-2: tenant %j has its own stream, and can be read back from the name', (tenant) => {

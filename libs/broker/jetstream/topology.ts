@@ -27,7 +27,7 @@ const EMPTY_TOKEN = '%';
  *     stream PREFIX_LEASES            subjects PREFIX.lease.<name>
  *                                     subjects PREFIX.notify.<hash>
  */
-export class Names {
+export class NatsNames {
   readonly prefix: string;
   readonly leaseStream: string;
 
@@ -138,7 +138,12 @@ const DEAD_LETTER_BYTES_MIN = 4 * 1024 * 1024;
  * Limits retention, not interest: only our own trimming removes messages, also without consumers or after one was
  * deleted.
  */
-export function queueStream(names: Names, queueName: string, bytesMax: bigint, settings: StreamSettings): WantedStream {
+export function queueStream(
+  names: NatsNames,
+  queueName: string,
+  bytesMax: bigint,
+  settings: StreamSettings,
+): WantedStream {
   return {
     ...common(settings),
     name: names.queueStream(queueName),
@@ -158,7 +163,7 @@ export function queueStream(names: Names, queueName: string, bytesMax: bigint, s
  * other.
  */
 export function deadLetterStream(
-  names: Names,
+  names: NatsNames,
   queueName: string,
   bytesMax: bigint,
   bytesHeld: number,
@@ -174,7 +179,7 @@ export function deadLetterStream(
 }
 
 /** Keeps the latest state of each lease. */
-export function leaseStream(names: Names, settings: StreamSettings): WantedStream {
+export function leaseStream(names: NatsNames, settings: StreamSettings): WantedStream {
   return {
     ...common(settings),
     name: names.leaseStream,
@@ -188,7 +193,7 @@ export function leaseStream(names: Names, settings: StreamSettings): WantedStrea
  * The streams of a queue without their sizes, which an operator may choose. Nor must dead letters have our discard
  * policy: nothing is sent to a full stream of them, so that one that would discard its oldest loses none.
  */
-export function queueStreams(names: Names, queueName: string, settings: StreamSettings): readonly WantedStream[] {
+export function queueStreams(names: NatsNames, queueName: string, settings: StreamSettings): readonly WantedStream[] {
   const { max_bytes: _queueBytes, ...queue } = queueStream(names, queueName, 0n, settings);
   const { max_bytes: _bytes, discard: _discard, ...deadLetters } = deadLetterStream(names, queueName, 0n, 0, settings);
   return [queue, deadLetters] as readonly WantedStream[];

@@ -1,6 +1,6 @@
 import type { ConsumerInfo, Lister, StreamState } from 'nats';
 import type { Topic } from '../port.ts';
-import type { Session } from './connect.ts';
+import type { NatsSession } from './connect.ts';
 import { NoResponse, REFUSED, refusalNumber, throwFault } from './errors.ts';
 import type { Queue, Queues } from './queues.ts';
 
@@ -49,11 +49,11 @@ interface ConsumerPages extends Lister<ConsumerInfo> {
  *                                                lowest floor of the durables
  */
 export class Trimmer {
-  readonly #session: Session;
+  readonly #session: NatsSession;
   readonly #queues: Queues;
   readonly #acked = new Map<string, Acked>();
 
-  constructor(session: Session, queues: Queues) {
+  constructor(session: NatsSession, queues: Queues) {
     this.#session = session;
     this.#queues = queues;
   }
@@ -211,7 +211,7 @@ export class Trimmer {
     return removed;
   }
 
-  async #removeRun(queueName: string, { from, to, lastStoredAtMs }: Run): Promise<number> {
+  async #removeRun(queueName: string, { from, to, lastStoredAtMs }: AckedRun): Promise<number> {
     const { link, manager, names } = this.#session;
     const stream = names.queueStream(queueName);
     // A server that has returned with an older disk gives these numbers to new messages.
@@ -296,7 +296,7 @@ class Acked {
 }
 
 /** Consecutive acked messages, stored at about the same time. */
-export interface Run {
+export interface AckedRun {
   readonly from: bigint;
   to: bigint;
   /** When the server stored the first of them, in milliseconds. */
@@ -311,9 +311,9 @@ const RUNS_MAX = 10_000;
 
 /** What this process acked under a durable name and has not removed yet, in order. */
 export class AckedRuns {
-  #runs: Run[] = [];
+  #runs: AckedRun[] = [];
 
-  get runs(): readonly Run[] {
+  get runs(): readonly AckedRun[] {
     return this.#runs;
   }
 
@@ -339,7 +339,7 @@ export class AckedRuns {
     });
   }
 
-  drop(gone: Run): void {
+  drop(gone: AckedRun): void {
     this.#runs = this.#runs.filter((run) => run !== gone);
   }
 

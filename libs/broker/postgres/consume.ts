@@ -1,8 +1,8 @@
 import type { PostgresConnection } from '@tidemark/driver/postgres';
 import { type Clock, Fault, Semaphore, type Sleeper, type WaitQueue, assert, highest } from '@tidemark/kernel';
-import { type Consumer, type Delivery, budgetBytes } from '../port.ts';
+import { type QueueConsumer, type Delivery, budgetBytes } from '../port.ts';
 import { type Message, decodeMessages, encodeMessages } from './messages.ts';
-import { type Run, countOf, onClockOf, openOf, postpone, redeliver, runsIn, settle, runAt } from './places.ts';
+import { type DeliveredRun, countOf, onClockOf, openOf, postpone, redeliver, runsIn, settle, runAt } from './places.ts';
 import type { ConsumerRow, PlaceRow, Queue } from './queues.ts';
 import { AGAIN, FRESH, MOVE, NEWEST, PARK, PLACE, ROW_OF, SEQS } from './statements.ts';
 
@@ -22,7 +22,7 @@ export interface ConsumerParts {
 interface Place {
   readonly version: bigint;
   readonly through: bigint;
-  readonly runs: readonly Run[];
+  readonly runs: readonly DeliveredRun[];
 }
 
 /** A fetch has left nothing new in the queue. Another would be in vain until a notification comes. */
@@ -56,7 +56,7 @@ const IN_FLIGHT_MAX = 10_000;
  * One process's consumer of a durable name. Each step is a new version of its place; a step from an old version changes
  * nothing.
  */
-export class PostgresConsumer implements Consumer {
+export class PostgresConsumer implements QueueConsumer {
   readonly #id: number;
   readonly #queue: Queue;
   readonly #ackWaitUs: bigint;
@@ -195,7 +195,7 @@ export class PostgresConsumer implements Consumer {
   }
 
   /** Messages of runs that are due. Rows that are gone, as after a failover, count as settled. */
-  async #again(place: Place, given: readonly Run[], nowUs: bigint): Promise<Delivery[] | null> {
+  async #again(place: Place, given: readonly DeliveredRun[], nowUs: bigint): Promise<Delivery[] | null> {
     const values = [this.#queue.id, given.map(({ first }) => first), given.map(({ last }) => last)];
     const rows = await this.#parts.connection.read<Row>({ text: AGAIN, values });
     const found = this.#deliveriesOf(given, rows);
@@ -211,7 +211,7 @@ export class PostgresConsumer implements Consumer {
   }
 
   #deliveriesOf(
-    runs: readonly Pick<Run, 'first' | 'last' | 'attempt'>[],
+    runs: readonly Pick<DeliveredRun, 'first' | 'last' | 'attempt'>[],
     rows: readonly (readonly unknown[])[],
   ): Placed[] {
     const { name, queueName } = this.#queue;
@@ -318,7 +318,7 @@ export class PostgresConsumer implements Consumer {
 
 interface Change {
   readonly through: bigint;
-  readonly runs: readonly Run[];
+  readonly runs: readonly DeliveredRun[];
   readonly settled: number;
   readonly bytes: bigint;
 }
@@ -330,7 +330,7 @@ function deliveredThrough({ through, runs }: Place, places: readonly bigint[]): 
   return { through: last, runs: [...runs, { first: through + 1n, last, attempt: 0, dueUs: 0n }] };
 }
 
-const placesIn = ({ first, last }: Run): bigint[] =>
+const placesIn = ({ first, last }: DeliveredRun): bigint[] =>
   Array.from({ length: Number(last - first + 1n) }, (_, i) => first + BigInt(i));
 
 const bytesOf = ({ topic, idempotencyKey, body }: Delivery): bigint => budgetBytes(topic.table, idempotencyKey, body);

@@ -14,7 +14,7 @@ import {
   BODY_BYTES_MAX_DEFAULT,
   type BacklogWatch,
   type Broker,
-  type Consumer,
+  type QueueConsumer,
   type ConsumerOptions,
   type DeadLetter,
   type Lease,
@@ -53,7 +53,7 @@ import {
   queueStats,
   queueNames,
 } from './queues.ts';
-import { Removal } from './removal.ts';
+import { MessageRemover } from './removal.ts';
 import { SCHEMA } from './schema.ts';
 import { postgresSeal } from './seal.ts';
 
@@ -199,7 +199,7 @@ class PostgresBroker implements PostgresQueues {
     };
   }
 
-  async consume(queueName: string, { name, ackWaitMs }: ConsumerOptions): Promise<Consumer> {
+  async consume(queueName: string, { name, ackWaitMs }: ConsumerOptions): Promise<QueueConsumer> {
     const queue = await this.#queueOf(queueName);
     checkWellFormed(name, 'consumer');
     const joined = await joinQueue(this.#connection, queue, name);
@@ -329,7 +329,7 @@ class PostgresBroker implements PostgresQueues {
     const { signal } = this.#stopping;
     const complain = (thrown: unknown): void =>
       warn(`settled messages could not be removed, and will be retried: ${asFault(thrown).message}`);
-    const removal = new Removal(this.#connection, this.duplicateWindowMs, complain);
+    const removal = new MessageRemover(this.#connection, this.duplicateWindowMs, complain);
     for (;;) {
       await sleeper.sleep(REMOVE_EVERY_MS, signal);
       if (signal.aborted) return;

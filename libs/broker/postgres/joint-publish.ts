@@ -4,7 +4,7 @@ import type { JointMessage, JointOutcome } from '../joint.ts';
 import {
   BATCH_BYTES_MAX,
   BATCH_MESSAGES_MAX,
-  type Entry,
+  type QueueEntry,
   type QueueTail,
   type RowWrite,
   bytesOf,
@@ -14,7 +14,7 @@ import { publishWith } from './statements.ts';
 
 /** The messages of one call. */
 interface Group<Id> {
-  readonly entries: readonly Entry[];
+  readonly entries: readonly QueueEntry[];
   readonly ids: readonly KeyedId<Id>[];
   readonly bytes: bigint;
   resolve(outcome: JointOutcome): void;

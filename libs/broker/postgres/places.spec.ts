@@ -1,6 +1,6 @@
-import { type Run, countOf, openOf, postpone, redeliver, runsIn, settle, unionOf } from './places.ts';
+import { type DeliveredRun, countOf, openOf, postpone, redeliver, runsIn, settle, unionOf } from './places.ts';
 
-const run = (first: number, last: number, attempt = 1, dueUs = 0): Run => ({
+const run = (first: number, last: number, attempt = 1, dueUs = 0): DeliveredRun => ({
   first: BigInt(first),
   last: BigInt(last),
   attempt,

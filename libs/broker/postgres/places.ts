@@ -2,7 +2,7 @@
  * Messages that were delivered together and are not settled: the places of the first and the last, and when they are
  * due again.
  */
-export interface Run {
+export interface DeliveredRun {
   readonly first: bigint;
   readonly last: bigint;
   readonly attempt: number;
@@ -11,7 +11,7 @@ export interface Run {
 }
 
 /** The runs in `queue_places.open`. */
-export function runsIn(open: readonly bigint[]): Run[] {
+export function runsIn(open: readonly bigint[]): DeliveredRun[] {
   return Array.from({ length: open.length / 4 }, (_, i) => {
     const [first, last, attempt, dueUs] = open.slice(4 * i, 4 * i + 4) as [bigint, bigint, bigint, bigint];
     return { first, last, attempt: Number(attempt), dueUs };
@@ -19,19 +19,19 @@ export function runsIn(open: readonly bigint[]): Run[] {
 }
 
 /** Encodes the runs as the text of an array, because the driver is much slower with an array of bigints. */
-export function openOf(runs: readonly Run[]): string {
+export function openOf(runs: readonly DeliveredRun[]): string {
   return `{${runs.map(({ first, last, attempt, dueUs }) => [first, last, attempt, dueUs].join()).join()}}`;
 }
 
 /** Hands out again what is due, oldest first and `max` messages at most. */
 export function redeliver(
-  runs: readonly Run[],
+  runs: readonly DeliveredRun[],
   max: number,
   nowUs: bigint,
   dueUs: bigint,
-): { left: Run[]; given: Run[] } {
+): { left: DeliveredRun[]; given: DeliveredRun[] } {
   let room = BigInt(max);
-  const given: Run[] = [];
+  const given: DeliveredRun[] = [];
   const left = runs.toSorted(byPlace).flatMap((run) => {
     if (run.dueUs > nowUs || room === 0n) return [run];
     const last = run.first + room <= run.last ? run.first + room - 1n : run.last;
@@ -50,18 +50,26 @@ const STEP_US = 1_000_000n;
  * Makes runs due that would wait longer than `waitUsMax` because the clock has gone back. The version of a place shows
  * that: it is never less than the time of a step.
  */
-export function onClockOf(runs: readonly Run[], version: bigint, nowUs: bigint, waitUsMax: bigint): readonly Run[] {
+export function onClockOf(
+  runs: readonly DeliveredRun[],
+  version: bigint,
+  nowUs: bigint,
+  waitUsMax: bigint,
+): readonly DeliveredRun[] {
   if (version <= nowUs + STEP_US) return runs;
   return runs.map((run) => (run.dueUs > nowUs + waitUsMax + STEP_US ? { ...run, dueUs: nowUs } : run));
 }
 
 /** Takes places out of the runs, which are in their order. `taken` has those that were in one, each once. */
-export function settle(runs: readonly Run[], places: readonly bigint[]): { left: Run[]; taken: bigint[] } {
+export function settle(
+  runs: readonly DeliveredRun[],
+  places: readonly bigint[],
+): { left: DeliveredRun[]; taken: bigint[] } {
   const taken: bigint[] = [];
   const sorted = [...new Set(places)].sort((a, b) => (a < b ? -1 : 1));
   let next = 0;
   const left = runs.flatMap((run) => {
-    const parts: Run[] = [];
+    const parts: DeliveredRun[] = [];
     let first = run.first;
     for (; next < sorted.length && sorted[next]! <= run.last; next++) {
       const place = sorted[next]!;
@@ -76,7 +84,10 @@ export function settle(runs: readonly Run[], places: readonly bigint[]): { left:
 }
 
 /** The run of a place, of runs in their order. */
-export function runAt<T extends Pick<Run, 'first' | 'last'>>(runs: readonly T[], place: bigint): T | undefined {
+export function runAt<T extends Pick<DeliveredRun, 'first' | 'last'>>(
+  runs: readonly T[],
+  place: bigint,
+): T | undefined {
   let [low, high] = [0, runs.length];
   while (low < high) {
     const middle = (low + high) >> 1;
@@ -88,7 +99,7 @@ export function runAt<T extends Pick<Run, 'first' | 'last'>>(runs: readonly T[],
 }
 
 /** Makes places due at another time, without settling them. */
-export function postpone(runs: readonly Run[], places: readonly bigint[], dueUs: bigint): Run[] {
+export function postpone(runs: readonly DeliveredRun[], places: readonly bigint[], dueUs: bigint): DeliveredRun[] {
   const { left, taken } = settle(runs, places);
   const postponed = taken.map((place) => {
     return { first: place, last: place, attempt: runAt(runs, place)!.attempt, dueUs };
@@ -97,7 +108,7 @@ export function postpone(runs: readonly Run[], places: readonly bigint[], dueUs:
 }
 
 /** The union of what several consumers have not settled, for one that starts now: due at once, and never delivered. */
-export function unionOf(all: readonly (readonly Run[])[], through: bigint): Run[] {
+export function unionOf(all: readonly (readonly DeliveredRun[])[], through: bigint): DeliveredRun[] {
   const runs = all.flat().filter(({ first }) => first <= through);
   const fresh = runs.map(({ first, last }) => ({
     first,
@@ -105,7 +116,7 @@ export function unionOf(all: readonly (readonly Run[])[], through: bigint): Run[
     attempt: 0,
     dueUs: 0n,
   }));
-  const union: Run[] = [];
+  const union: DeliveredRun[] = [];
   for (const run of fresh.sort(byPlace)) {
     const before = union.at(-1);
     if (before === undefined || run.first > before.last + 1n) union.push(run);
@@ -114,12 +125,12 @@ export function unionOf(all: readonly (readonly Run[])[], through: bigint): Run[
   return union;
 }
 
-export const countOf = (runs: readonly Run[]): bigint =>
+export const countOf = (runs: readonly DeliveredRun[]): bigint =>
   runs.reduce((sum, { first, last }) => sum + last - first + 1n, 0n);
 
 /** Neighbours that are alike become one run. */
-function joined(runs: readonly Run[]): Run[] {
-  const result: Run[] = [];
+function joined(runs: readonly DeliveredRun[]): DeliveredRun[] {
+  const result: DeliveredRun[] = [];
   for (const run of runs.toSorted(byPlace)) {
     const before = result.at(-1);
     const isAlike = before?.attempt === run.attempt && before.dueUs === run.dueUs && before.last + 1n === run.first;
@@ -129,4 +140,4 @@ function joined(runs: readonly Run[]): Run[] {
   return result;
 }
 
-const byPlace = (a: Run, b: Run): number => (a.first < b.first ? -1 : 1);
+const byPlace = (a: DeliveredRun, b: DeliveredRun): number => (a.first < b.first ? -1 : 1);

@@ -2,7 +2,7 @@ import { Proxy, ScratchSchema } from '@tidemark/driver/postgres/testing';
 import { Fault, type Sleeper } from '@tidemark/kernel';
 import { until } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
-import type { Broker, Consumer, Delivery, PublishOutcome } from '../port.ts';
+import type { Broker, QueueConsumer, Delivery, PublishOutcome } from '../port.ts';
 import { LONG_MS } from '../testing/conformance/timers.ts';
 import { realTime } from '../testing/real-time.ts';
 import { PostgresHarness } from '../testing/postgres/broker.ts';
@@ -41,7 +41,7 @@ const publishAll = (broker: Broker, texts: readonly string[], size = 0): Promise
 
 const numbered = (prefix: string, count: number): string[] => Array.from({ length: count }, (_, i) => `${prefix}${i}`);
 
-async function drain(consumer: Consumer): Promise<string[]> {
+async function drain(consumer: QueueConsumer): Promise<string[]> {
   const texts: string[] = [];
   for (;;) {
     const deliveries = await consumer.fetch(1000, 0);

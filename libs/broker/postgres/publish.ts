@@ -5,7 +5,7 @@ import type { Message } from './messages.ts';
 import {
   BATCH_BYTES_MAX,
   BATCH_MESSAGES_MAX,
-  type Entry,
+  type QueueEntry,
   PUBLISH_MS_MAX,
   type QueueTail,
   type RowWrite,
@@ -18,7 +18,7 @@ export interface PublisherParts {
   readonly random: Random;
 }
 
-interface Waiting extends Entry {
+interface Waiting extends QueueEntry {
   /** An earlier attempt was not answered. */
   mayBeStored: boolean;
   resolve(outcome: PublishOutcome): void;

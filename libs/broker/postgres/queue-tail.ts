@@ -20,13 +20,13 @@ export interface TailParts {
 }
 
 /** A message with the bytes of its key, and with what it counts against the budget. */
-export interface Entry {
+export interface QueueEntry {
   readonly message: Message;
   readonly key: Buffer | null;
   readonly bytes: bigint;
 }
 
-export function entryOf(message: Message): Entry {
+export function entryOf(message: Message): QueueEntry {
   const bytes = budgetBytes(message.table, message.key, message.body);
   return { message, key: message.key === null ? null : keyBytes(message.key), bytes };
 }
@@ -41,7 +41,7 @@ export interface RowWrite {
   readonly options: WriteOptions;
 }
 
-export type Appended =
+export type QueueAppendResult =
   /** `seq` is that of the first entry. */
   | { readonly kind: 'stored'; readonly seq: bigint }
   /** The queue has rows that were not known here, so some entries may be repeats. */
@@ -128,12 +128,12 @@ export class QueueTail {
   }
 
   /** The seq of the first copy within the duplicate window, as far as is known. */
-  firstCopyOf({ key }: Entry, nowUs: bigint): bigint | undefined {
+  firstCopyOf({ key }: QueueEntry, nowUs: bigint): bigint | undefined {
     return key === null ? undefined : this.#keys.find(key, nowUs);
   }
 
   /** Stores all entries as one row or none of them, in one round trip. */
-  async append(entries: readonly Entry[], write: RowWrite): Promise<Appended> {
+  async append(entries: readonly QueueEntry[], write: RowWrite): Promise<QueueAppendResult> {
     const known = this.#known!;
     const rows = await this.#send(entries, known, write);
     // A queue always has a row.
@@ -178,7 +178,11 @@ export class QueueTail {
     this.#lockUntilMs = this.#parts.clock.monotonic() + LOCK_FOR_MS;
   }
 
-  async #send(entries: readonly Entry[], known: { nth: bigint; seq: bigint }, write: RowWrite): Promise<PublishRow[]> {
+  async #send(
+    entries: readonly QueueEntry[],
+    known: { nth: bigint; seq: bigint },
+    write: RowWrite,
+  ): Promise<PublishRow[]> {
     const messages = encodeMessages(entries.map(({ message }) => message));
     const keys = uuidArray(entries.map(({ key }) => key));
     const own = [this.#queueId, keys, entries.length, bytesOf(entries), known.nth, known.seq, this.#settledBytes];
@@ -197,7 +201,7 @@ export class QueueTail {
   }
 
   /** The keys that are known do not lead to the newest row, as after a failover that lost some: they are read again. */
-  #forget(): Appended {
+  #forget(): QueueAppendResult {
     this.#known = undefined;
     return { kind: 'behind' };
   }

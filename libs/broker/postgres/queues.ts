@@ -3,7 +3,7 @@ import { Fault, type Random, highest } from '@tidemark/kernel';
 import { type DeadLetter, type QueueStats, budgetBytes } from '../port.ts';
 import type { QueueAges } from '../queue-ages.ts';
 import { decodeMessages } from './messages.ts';
-import { type Run, countOf, openOf, runAt, runsIn, unionOf } from './places.ts';
+import { type DeliveredRun, countOf, openOf, runAt, runsIn, unionOf } from './places.ts';
 import { AGAIN, CONSUMER, DEAD_LETTERS, DROP_DEAD_LETTER, JOIN, OPEN_QUEUE, PLACES, STATS } from './statements.ts';
 
 export interface Queue {
@@ -71,7 +71,7 @@ async function joinNew(connection: PostgresConnection, queueId: number, consumer
 type Place = [through: bigint, open: bigint[]];
 
 /** What some consumer has not settled: all after `through`, and the runs before it. */
-function unsettled(rows: readonly Place[]): { through: bigint; open: Run[] } {
+function unsettled(rows: readonly Place[]): { through: bigint; open: DeliveredRun[] } {
   if (rows.length === 0) return { through: 0n, open: [] };
   const through = rows.map(([one]) => one).reduce((least, one) => (one < least ? one : least));
   const all = rows.map(([, open]) => runsIn(open));
@@ -88,7 +88,11 @@ async function bytesThrough(connection: PostgresConnection, queueId: number, pla
   return bytes - sizeOf(messages, (i) => nth + BigInt(i) > place);
 }
 
-async function bytesIn(connection: PostgresConnection, queueId: number, runs: readonly Run[]): Promise<bigint> {
+async function bytesIn(
+  connection: PostgresConnection,
+  queueId: number,
+  runs: readonly DeliveredRun[],
+): Promise<bigint> {
   let bytes = 0n;
   // One response is limited in bytes, so several reads may be needed.
   for (let left = runs; left.length > 0;) {
@@ -102,7 +106,7 @@ async function bytesIn(connection: PostgresConnection, queueId: number, runs: re
   return bytes;
 }
 
-const runsFrom = (runs: readonly Run[], place: bigint): Run[] =>
+const runsFrom = (runs: readonly DeliveredRun[], place: bigint): DeliveredRun[] =>
   runs.filter(({ last }) => last >= place).map((run) => (run.first < place ? { ...run, first: place } : run));
 
 function sizeOf(messages: Buffer, counts: (i: number) => boolean): bigint {

@@ -16,7 +16,7 @@ interface Span {
 }
 
 /** Removes what every consumer has settled. Idle queues share one statement, and so do those with little to remove. */
-export class Removal {
+export class MessageRemover {
   readonly #connection: PostgresConnection;
   readonly #windowUs: number;
   readonly #onFault: (thrown: unknown) => void;

@@ -4,7 +4,7 @@ import {
   BODY_BYTES_MAX_DEFAULT,
   type BacklogWatch,
   type Broker,
-  type Consumer,
+  type QueueConsumer,
   type ConsumerOptions,
   type DeadLetter,
   type Delivery,
@@ -86,7 +86,7 @@ export class MemoryBroker implements Broker {
     return outcome;
   }
 
-  async consume(queueName: string, options: ConsumerOptions): Promise<Consumer> {
+  async consume(queueName: string, options: ConsumerOptions): Promise<QueueConsumer> {
     const { Consumer } = this.shared.parts;
     const consumer = new Consumer(this.queueOf(queueName), options, this.#options, this.shared);
     this.#consumers.add(consumer);
@@ -197,7 +197,7 @@ export class MemoryQueues {
   }
 }
 
-export class MemoryConsumer implements Consumer {
+export class MemoryConsumer implements QueueConsumer {
   readonly #queue: MemoryQueue;
   readonly #options: ConsumerOptions;
   readonly #clock: Clock;

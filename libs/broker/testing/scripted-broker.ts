@@ -1,7 +1,7 @@
 import type {
   BacklogWatch,
   Broker,
-  Consumer,
+  QueueConsumer,
   ConsumerOptions,
   DeadLetter,
   Lease,
@@ -83,7 +83,7 @@ export class ScriptedBroker implements Broker {
     return this.#inner.queues();
   }
 
-  consume(queueName: string, options: ConsumerOptions): Promise<Consumer> {
+  consume(queueName: string, options: ConsumerOptions): Promise<QueueConsumer> {
     return this.#inner.consume(queueName, options);
   }
 

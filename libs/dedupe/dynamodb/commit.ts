@@ -77,7 +77,7 @@ function chunksOf(items: readonly Item[]): Item[][] {
 }
 
 /** A key that may be held under this token. */
-export interface Held {
+export interface HeldKey {
   readonly stored: string;
   readonly token: string;
   /** The occurrence is 0 if the id has no other event. */
@@ -85,7 +85,7 @@ export interface Held {
 }
 
 /** Releases each key that is still owned and pending. Every one is attempted, even after another one failed. */
-export async function releaseAll({ calls, clock, settleSlots }: ReleaseParts, all: readonly Held[]): Promise<void> {
+export async function releaseAll({ calls, clock, settleSlots }: ReleaseParts, all: readonly HeldKey[]): Promise<void> {
   const faults: Fault[] = [];
   const releases = all.map((held) =>
     settleSlots.run(() => releaseOne(calls, clock, held)).catch((thrown: unknown) => void faults.push(asFault(thrown))),
@@ -99,7 +99,7 @@ export async function releaseAll({ calls, clock, settleSlots }: ReleaseParts, al
  * is not deleted but only ended: its previous holder may have published the event, and the next claim must stand for
  * the same event.
  */
-async function releaseOne(calls: TableCalls, clock: Clock, { stored, token, occurrence }: Held): Promise<void> {
+async function releaseOne(calls: TableCalls, clock: Clock, { stored, token, occurrence }: HeldKey): Promise<void> {
   const own = {
     TableName: calls.table,
     ConditionExpression: 'tk = :tk AND st = :pending',

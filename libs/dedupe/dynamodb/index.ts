@@ -22,7 +22,7 @@ import {
   storedKeyOf,
 } from '../index.ts';
 import { type DynamodbDedupeMetrics, TableCalls } from './calls.ts';
-import { commitAll, type CommitParts, type Held, releaseAll } from './commit.ts';
+import { commitAll, type CommitParts, type HeldKey, releaseAll } from './commit.ts';
 import { pingTable, TableProbe } from './probe.ts';
 import { ReserveBreaker, reserveDistinct, type ReserveParts } from './reserve.ts';
 import { committedItem, fingerprintValue, retentionEndMs } from './table.ts';
@@ -156,6 +156,6 @@ class DynamodbDeduplicator implements MovableDeduplicator {
   }
 }
 
-function heldOf(claims: readonly Claim[]): Held[] {
+function heldOf(claims: readonly Claim[]): HeldKey[] {
   return claimedOf(claims).map(({ key, token, occurrence = 0 }) => ({ stored: storedKeyOf(key), token, occurrence }));
 }

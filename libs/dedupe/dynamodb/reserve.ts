@@ -3,7 +3,7 @@ import { asFault, type Clock, Fault, type Random, type Semaphore } from '@tidema
 import { type Claim, duplicateOf, occurrenceAt, type StoredId } from '../index.ts';
 import type { ReserveTerms } from '../port.ts';
 import { gravestOf } from './calls.ts';
-import { type Held, releaseAll, type ReleaseParts } from './commit.ts';
+import { type HeldKey, releaseAll, type ReleaseParts } from './commit.ts';
 import {
   claimItem,
   COMMITTED,
@@ -26,8 +26,8 @@ export interface ReserveParts extends ReleaseParts {
 
 /** A put that was sent, with its answer or its fault. `inTheWay`: the item that failed its condition. */
 type Sent =
-  | { readonly kind: 'answered'; readonly held: Held; readonly claim: Claim; readonly inTheWay: Item | undefined }
-  | { readonly kind: 'failed'; readonly held: Held; readonly fault: Fault };
+  | { readonly kind: 'answered'; readonly held: HeldKey; readonly claim: Claim; readonly inTheWay: Item | undefined }
+  | { readonly kind: 'failed'; readonly held: HeldKey; readonly fault: Fault };
 
 const TOKEN_BYTES = 16;
 
@@ -94,7 +94,7 @@ async function putOne(parts: ReserveParts, id: StoredId, { leaseMs, retentionMs 
 async function putClaim(
   { calls }: ReserveParts,
   { key, stored }: StoredId,
-  held: Held,
+  held: HeldKey,
   endMs: number,
   condition: string,
   values: Item,

@@ -2,8 +2,8 @@ import type { KeyedRows, KeyedSql } from '@tidemark/driver/postgres';
 import { WINDOW_RECORDS_MAX } from '@tidemark/kernel';
 import { type Expiry, type JointKey, storedKeyOf } from '../port.ts';
 import { idKey } from './id-key.ts';
-import { type StoreParts, claimWithoutRow, newClaim } from './reserve.ts';
-import { insertIds, later, newNumber, occurrenceSql, printedIf } from './statements.ts';
+import { type IdStoreParts, claimWithoutRow, newClaim } from './reserve.ts';
+import { insertIds, later, newNumber, occurrenceSql, ifFingerprints } from './statements.ts';
 
 interface ExpiringClaim extends Expiry {
   readonly id: bigint;
@@ -17,7 +17,7 @@ interface ExpiringClaim extends Expiry {
 const NOW = 'clock_timestamp()';
 
 /** Ids as a reserve and a commit leave them, so that every build reads them as duplicates, and sweeps them. */
-export function committedIds(parts: StoreParts, hasFingerprints: boolean): KeyedRows<JointKey> {
+export function committedIds(parts: IdStoreParts, hasFingerprints: boolean): KeyedRows<JointKey> {
   const forever = foreverSql(hasFingerprints);
   const expiring = expiringSql(hasFingerprints);
   return {
@@ -51,7 +51,7 @@ const CLAIM_COLUMNS = ['id', 'retentionMs', 'occurrence'] as const;
  * refuses the keys whose occurrence is not the one of the database's clock (DDP-7).
  */
 function expiringSql(hasFingerprints: boolean): KeyedSql {
-  const printed = printedIf(hasFingerprints);
+  const printed = ifFingerprints(hasFingerprints);
   const ids = (keys: number): string =>
     `unnest($${keys}::uuid[], $${keys + 1}::bigint[], $${keys + 2}::bigint[]) AS ids (key, claim, fingerprint)`;
   const claims = (keys: number): string => `
@@ -75,7 +75,7 @@ function expiringSql(hasFingerprints: boolean): KeyedSql {
 
 /** Keys with the same expiry share a claim, up to the size of a window, on which the sweep relies. */
 function assignClaims(
-  parts: StoreParts,
+  parts: IdStoreParts,
   keys: readonly JointKey[],
 ): { claimOfEachKey: bigint[]; claims: ExpiringClaim[] } {
   const forever = claimWithoutRow(parts);

@@ -19,7 +19,7 @@ import type { IdTransfer, MovableDeduplicator } from '../transfer.ts';
 import { committedIds } from './committed-ids.ts';
 import { addFingerprintColumns } from './fingerprint-columns.ts';
 import { JoinedReserves } from './joined-reserves.ts';
-import { type StoreParts, reserveDistinct } from './reserve.ts';
+import { type IdStoreParts, reserveDistinct } from './reserve.ts';
 import { SCHEMA } from './schema.ts';
 import { type JoinedCommits, commitAll, joinedCommits, releaseAll } from './settle.ts';
 import { type Statements, statementsAt } from './statements.ts';
@@ -65,7 +65,7 @@ export function connectPostgresDeduplicator(options: PostgresDedupeOptions): Pro
   );
 }
 
-interface Parts extends StoreParts {
+interface Parts extends IdStoreParts {
   readonly sleeper: Sleeper;
   readonly commits: JoinedCommits;
   warn(message: string): void;

@@ -4,7 +4,7 @@ import { type Claim, type ReserveTerms, type StoredId, duplicateOf } from '../po
 import { idKey } from './id-key.ts';
 import type { Statements } from './statements.ts';
 
-export interface StoreParts {
+export interface IdStoreParts {
   readonly connection: PostgresConnection;
   readonly clock: Clock;
   readonly random: Random;
@@ -47,18 +47,18 @@ const ROUNDS_MAX = 5;
  * Claims what is free, in one transaction if all ids are new. Claims are not synced: a crash of the server may end them
  * early, as the end of their lease would.
  */
-export function reserveDistinct(parts: StoreParts, ids: readonly StoredId[], terms: ReserveTerms): Promise<Claim[]> {
+export function reserveDistinct(parts: IdStoreParts, ids: readonly StoredId[], terms: ReserveTerms): Promise<Claim[]> {
   return new Reserve(parts, terms).run(ids);
 }
 
 class Reserve {
-  readonly #parts: StoreParts;
+  readonly #parts: IdStoreParts;
   readonly #terms: readonly [leaseMs: number, retentionMs: number];
   /** Every claim that was asked for, whether it was answered or not. */
   readonly #tried: bigint[] = [];
   readonly #answers: Claim[] = [];
 
-  constructor(parts: StoreParts, { leaseMs, retentionMs }: ReserveTerms) {
+  constructor(parts: IdStoreParts, { leaseMs, retentionMs }: ReserveTerms) {
     this.#parts = parts;
     this.#terms = [leaseMs, retentionOrZero(retentionMs)];
   }
@@ -184,7 +184,7 @@ export function retentionOrZero(retentionMs: number): number {
 const keysOf = (asked: readonly Asked[]): Buffer => uuidArray(asked.map(({ bytes }) => bytes));
 
 /** Milliseconds and 20 random bits. Two calls seldom make the same number; the database then refuses the second. */
-export function newClaim({ clock, random }: StoreParts): bigint {
+export function newClaim({ clock, random }: IdStoreParts): bigint {
   return (BigInt(clock.now()) << 20n) | BigInt(Math.floor(random.fraction() * 2 ** 20));
 }
 
@@ -193,12 +193,12 @@ export function newClaim({ clock, random }: StoreParts): bigint {
  * has it. With one number for all of them, the planner would expect each claim to have most of the ids, and scan the
  * table to find those of one.
  */
-export function claimWithoutRow(parts: StoreParts): bigint {
+export function claimWithoutRow(parts: IdStoreParts): bigint {
   return newClaim(parts) - 2n ** 63n;
 }
 
 /** Gives up whole claims. */
-export async function giveBack({ connection, statements }: StoreParts, claims: readonly bigint[]): Promise<void> {
+export async function giveBack({ connection, statements }: IdStoreParts, claims: readonly bigint[]): Promise<void> {
   const text = statements().giveBack;
   const sorted = [...claims].sort((a, b) => (a < b ? -1 : 1));
   if (sorted.length === 0) return;

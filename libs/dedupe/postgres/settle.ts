@@ -3,7 +3,15 @@ import { type Sleeper, asFault, backoffMs } from '@tidemark/kernel';
 import { IdWriteBatcher } from '../id-write-batcher.ts';
 import { type ClaimedKey, type StoredId, storedKeyOf } from '../port.ts';
 import { idKey } from './id-key.ts';
-import { CLAIMING, type StoreParts, claimWithoutRow, giveBack, isTaken, newClaim, retentionOrZero } from './reserve.ts';
+import {
+  CLAIMING,
+  type IdStoreParts,
+  claimWithoutRow,
+  giveBack,
+  isTaken,
+  newClaim,
+  retentionOrZero,
+} from './reserve.ts';
 
 /** The ids of one claim that a caller names. */
 interface Group {
@@ -26,7 +34,7 @@ interface Commit {
 /** Callers that shared a reserve usually share a write too, so that their claim is committed as a whole. */
 export type JoinedCommits = IdWriteBatcher<Commit>;
 
-export function joinedCommits(parts: StoreParts): JoinedCommits {
+export function joinedCommits(parts: IdStoreParts): JoinedCommits {
   return new IdWriteBatcher(async (commits) => {
     const groups = [...Map.groupBy(commits, ({ retentionMs }) => retentionMs)].flatMap(([retentionMs, some]) =>
       groupsOf(some.map(({ claim }) => claim)).map((group) => ({ ...group, retentionMs })),
@@ -37,7 +45,7 @@ export function joinedCommits(parts: StoreParts): JoinedCommits {
 
 type KeptGroup = Group & { readonly retentionMs: number };
 
-interface CommitParts extends StoreParts {
+interface CommitParts extends IdStoreParts {
   readonly sleeper: Sleeper;
   readonly commits: JoinedCommits;
 }
@@ -60,7 +68,7 @@ export async function commitAll(parts: CommitParts, claims: readonly ClaimedKey[
 }
 
 /** Commits whole claims where possible, and otherwise id by id, whoever holds the ids by now. */
-async function commitGroups(parts: StoreParts, groups: readonly KeptGroup[]): Promise<void> {
+async function commitGroups(parts: IdStoreParts, groups: readonly KeptGroup[]): Promise<void> {
   const { keep, keepForever } = parts.statements();
   const whole = groups.filter(({ isWhole }) => isWhole);
   const statements = whole.map(({ claim, retentionMs }) =>
@@ -74,7 +82,7 @@ async function commitGroups(parts: StoreParts, groups: readonly KeptGroup[]): Pr
   if (each.length > 0) await parts.connection.write(each, { answerMsMax: ANSWER_MS_MAX });
 }
 
-function keepEach(parts: StoreParts, { ids, occurrence, retentionMs }: KeptGroup): Statement {
+function keepEach(parts: IdStoreParts, { ids, occurrence, retentionMs }: KeptGroup): Statement {
   const claim = retentionMs === 0 && occurrence === 0 ? claimWithoutRow(parts) : newClaim(parts);
   const fingerprints = inOrder(ids).map(({ id }) => id.key.fingerprint ?? null);
   const values = [keysOf(ids), claim, occurrence, retentionMs || null, fingerprints];
@@ -82,7 +90,7 @@ function keepEach(parts: StoreParts, { ids, occurrence, retentionMs }: KeptGroup
 }
 
 /** Releases are not synced, so a crash of the server may leave a claim to lapse. */
-export async function releaseAll(parts: StoreParts, claims: readonly ClaimedKey[]): Promise<void> {
+export async function releaseAll(parts: IdStoreParts, claims: readonly ClaimedKey[]): Promise<void> {
   const groups = groupsOf(claims);
   const { giveBackEach } = parts.statements();
   await giveBack(

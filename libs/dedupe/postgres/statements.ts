@@ -8,13 +8,13 @@ export function statementsAt(now: string, hasFingerprints = true) {
 }
 
 /** A part of a statement that needs the columns of fingerprints. */
-export function printedIf(hasFingerprints: boolean): (sql: string, otherwise?: string) => string {
+export function ifFingerprints(hasFingerprints: boolean): (sql: string, otherwise?: string) => string {
   return (sql, otherwise = '') => (hasFingerprints ? sql : otherwise);
 }
 
 /** The arguments name the parameters of the statement. */
 export function insertIds(hasFingerprints: boolean, keys = '$1', claim = '$2', fingerprints = '$5'): string {
-  const printed = printedIf(hasFingerprints);
+  const printed = ifFingerprints(hasFingerprints);
   return `
     INSERT INTO dedupe_ids (key, claim${printed(', fingerprint, fingerprint_claim')})
     SELECT key, ${claim}::bigint${printed(`, fingerprint, ${claim}::bigint`)}
@@ -48,7 +48,7 @@ export function occurrenceSql(now: string, retentionMs: string): string {
 }
 
 function reserving(now: string, hasFingerprints: boolean) {
-  const printed = printedIf(hasFingerprints);
+  const printed = ifFingerprints(hasFingerprints);
   const after = (ms: string): string => later(now, ms);
   const occurrence = (retentionMs: string): string => occurrenceSql(now, retentionMs);
   const claimed = (id: string, number: string): string => `
@@ -103,7 +103,7 @@ function reserving(now: string, hasFingerprints: boolean) {
 }
 
 function settling(now: string, hasFingerprints: boolean) {
-  const printed = printedIf(hasFingerprints);
+  const printed = ifFingerprints(hasFingerprints);
   const after = (ms: string): string => later(now, ms);
   return {
     /** Parameter: claim. Returns a row if all of its ids are now committed forever. */

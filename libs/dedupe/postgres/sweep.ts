@@ -1,7 +1,7 @@
 import { type Sleeper, asFault } from '@tidemark/kernel';
-import type { StoreParts } from './reserve.ts';
+import type { IdStoreParts } from './reserve.ts';
 
-export interface SweepParts extends StoreParts {
+export interface SweepParts extends IdStoreParts {
   readonly sleeper: Sleeper;
   warn(message: string): void;
 }

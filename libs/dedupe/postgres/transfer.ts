@@ -2,7 +2,7 @@ import { uuidArray } from '@tidemark/driver/postgres';
 import { type DedupeKey, storedKeyOf } from '../port.ts';
 import { type HashedIds, type KnownId, knownId } from '../transfer.ts';
 import { idKey, LAST_MARKER_KEY } from './id-key.ts';
-import { claimWithoutRow, newClaim, type StoreParts } from './reserve.ts';
+import { claimWithoutRow, newClaim, type IdStoreParts } from './reserve.ts';
 
 const IS_KNOWN = `(claims.state IS NULL OR (claims.state = 1 AND claims.ends_at > clock_timestamp()))`;
 
@@ -22,7 +22,7 @@ const find = (hasFingerprints: boolean): string => `
 
 type FoundRow = [nth: number, occurrence: bigint, endsMs: bigint | null, fingerprint: bigint | null];
 
-export function postgresTransfer(parts: StoreParts, hasFingerprints: boolean): HashedIds {
+export function postgresTransfer(parts: IdStoreParts, hasFingerprints: boolean): HashedIds {
   const { connection } = parts;
   return {
     kind: 'hashed',
@@ -42,7 +42,7 @@ export function postgresTransfer(parts: StoreParts, hasFingerprints: boolean): H
 }
 
 /** Ids share a claim if their retentions end in the same second. */
-async function remember(parts: StoreParts, ids: readonly KnownId[]): Promise<void> {
+async function remember(parts: IdStoreParts, ids: readonly KnownId[]): Promise<void> {
   const endOf = ({ endsMs }: KnownId): number | null => (endsMs === null ? null : 1000 * Math.ceil(endsMs / 1000));
   const groups = Map.groupBy(ids, (id) => `${id.occurrence} ${endOf(id)}`);
   // Many random numbers of one millisecond would not all differ.

@@ -50,7 +50,7 @@ export interface SendingOptions {
   readonly sending?: (isSent: boolean) => void;
 }
 
-export interface Sender {
+export interface CommandSender {
   send(command: unknown, options: SendingOptions): Promise<unknown>;
 }
 
@@ -80,7 +80,7 @@ export function boundedClient<Client>(client: Client, sleeper: Sleeper, random: 
     const sending = (isSent: boolean): void => mayArrive?.(isSent || unanswered > 0);
     return withRetries(rules, abortSignal, async () => {
       try {
-        return await (client as Sender).send(command, { abortSignal, sending });
+        return await (client as CommandSender).send(command, { abortSignal, sending });
       } catch (thrown) {
         const error = withEarlierAttempts(thrown, unanswered);
         if (responseKindOf(thrown) === 'none') unanswered++;

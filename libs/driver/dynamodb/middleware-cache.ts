@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { DynamoDBClient } from '@aws-sdk/client-dynamodb';
-import type { Sender, SendingOptions } from './client.ts';
+import type { CommandSender, SendingOptions } from './client.ts';
 
 const callOptions = new AsyncLocalStorage<SendingOptions>();
 
@@ -16,7 +16,7 @@ export function withMiddlewareCache<Client>(client: Client): Client {
   requestHandler.handle = (request) => handle(request, callOptions.getStore());
   sdk.config.cacheMiddleware = true;
 
-  const caching: Sender = {
+  const caching: CommandSender = {
     send: (command, options) => callOptions.run(options, () => sdk.send(command as Parameters<typeof sdk.send>[0])),
   };
   return caching as Client;

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { type ConnectionOptions, getCACertificates } from 'node:tls';
 import { Fault, fileText } from '@tidemark/kernel';
 import pg from 'pg';
-import { type Address, isLoopback } from './address.ts';
+import { type PostgresAddress, isLoopback } from './address.ts';
 import { mapError, mapFullServer, type PostgresUse } from './errors.ts';
 
 interface TlsOptions {
@@ -17,7 +17,7 @@ interface TlsOptions {
  * server that offered TLS is never used in plain text later.
  */
 export async function negotiateTls(
-  address: Address,
+  address: PostgresAddress,
   use: PostgresUse,
   options: TlsOptions,
 ): Promise<ConnectionOptions | false> {
@@ -40,7 +40,11 @@ export async function negotiateTls(
 }
 
 /** The host name goes unchecked only where no public CA is trusted, since anybody can get a certificate from those. */
-function verification({ mode, rootCert }: Address, caFile: string | undefined, setting: string): ConnectionOptions {
+function verification(
+  { mode, rootCert }: PostgresAddress,
+  caFile: string | undefined,
+  setting: string,
+): ConnectionOptions {
   const named = caFile === undefined ? [] : certificatesOf(caFile, setting);
   const trusting = (...ca: string[]): ConnectionOptions => ({ ca, rejectUnauthorized: true });
   if (rootCert === 'system') return trusting(...getCACertificates('default'), ...getCACertificates('system'), ...named);
@@ -72,7 +76,7 @@ function certificatesOf(file: string, setting: string): string[] {
 
 /** A server without TLS says so before anything else. Any other refusal, such as a wrong password, is thrown. */
 async function offersTls(
-  { url, where }: Address,
+  { url, where }: PostgresAddress,
   ssl: ConnectionOptions,
   use: PostgresUse,
   connectionTimeoutMillis: number,

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { asFault, fileText, secretText } from '@tidemark/kernel';
-import { type Address, parseAddress } from './address.ts';
+import { type PostgresAddress, parseAddress } from './address.ts';
 
 /**
  * Follows the file that the URL was read from, so that a rotated user or password needs no restart. The returned
@@ -9,7 +9,7 @@ import { type Address, parseAddress } from './address.ts';
  * While the file cannot be used, the last good URL stays, with one warning. The same holds if the file leads elsewhere:
  * the stores of a process must not move to another database one connection at a time.
  */
-export function followUrlFile(file: string, first: Address, warn: (message: string) => void): () => string {
+export function followUrlFile(file: string, first: PostgresAddress, warn: (message: string) => void): () => string {
   let { url } = first;
   let lastProblem = '';
   return () => {
@@ -27,6 +27,6 @@ export function followUrlFile(file: string, first: Address, warn: (message: stri
   };
 }
 
-function placeOf({ where, searchPath, mode, rootCert, bindsChannel, beginsWithTls }: Address): string {
+function placeOf({ where, searchPath, mode, rootCert, bindsChannel, beginsWithTls }: PostgresAddress): string {
   return JSON.stringify([where, searchPath, mode, rootCert, bindsChannel, beginsWithTls]);
 }

@@ -24,7 +24,7 @@ import {
   staleSegments,
 } from './lease-table.ts';
 import type { StreamsMetrics } from './report.ts';
-import { isRelayNote, type Step } from './shard.ts';
+import { isRelayNote, type ShardStep } from './shard.ts';
 
 export interface CensusesParts {
   readonly table: LeaseTable;
@@ -103,11 +103,11 @@ export interface CensusParts {
   readonly random: Random;
   readonly log: Logger;
   readonly metrics: StreamsMetrics;
-  readonly pace: Pace;
+  readonly pace: ReadUnitLimiter;
 }
 
 /** Limits the read units of all segments of a worker. */
-export class Pace {
+export class ReadUnitLimiter {
   readonly #clock: Clock;
   readonly #unitsPerSecond: number;
   #freeAtMs = -Infinity;
@@ -164,7 +164,7 @@ export class CensusReader {
   }
 
   /** Reads one page. Rejects with a Fault when the table does not answer; the segment is then due again later. */
-  async step(signal: AbortSignal): Promise<Step | null> {
+  async step(signal: AbortSignal): Promise<ShardStep | null> {
     const { metrics, opsTable } = this.#parts;
     try {
       const page = await this.#scan(signal);

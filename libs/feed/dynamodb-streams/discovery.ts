@@ -36,7 +36,7 @@ export interface DiscoveryParts {
 }
 
 /** The stream that is followed, with its last listing. */
-export interface Followed {
+export interface StreamListing {
   readonly arn: string;
   readonly label: string;
   readonly listing: ShardListing;
@@ -76,7 +76,7 @@ const PARENTS_MAX = 5;
  * stream has.
  */
 export class Discovery {
-  followed: Followed | null = null;
+  followed: StreamListing | null = null;
   readonly #parts: DiscoveryParts;
   #dueAtMs = -Infinity;
   #restMs = HURRY_MS;
@@ -153,7 +153,7 @@ export class Discovery {
   }
 
   /** One child may be listed before the other, so this is repeated until all shards are listed. */
-  async #lookForChildren(rows: Rows, followed: Followed): Promise<void> {
+  async #lookForChildren(rows: Rows, followed: StreamListing): Promise<void> {
     this.#childrenDueAtMs = this.#parts.clock.monotonic() + this.#childrenRestMs;
     this.#childrenRestMs *= 2;
     const listing = new Map(followed.listing);

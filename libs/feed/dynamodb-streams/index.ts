@@ -3,14 +3,14 @@ import { DynamoDBStreamsClient } from '@aws-sdk/client-dynamodb-streams';
 import { connect, type DynamoClient, type DynamodbConfig } from '@tidemark/driver/dynamodb';
 import { asFault, Fault, type Logger, mapConcurrent, type Runtime, WaitQueue } from '@tidemark/kernel';
 import type { Feed, FeedBatch, FeedChange, FeedLease, FeedShare } from '../port.ts';
-import { CensusReader, Censuses, Pace } from './census.ts';
+import { CensusReader, Censuses, ReadUnitLimiter } from './census.ts';
 import { Discovery } from './discovery.ts';
 import { Keeper } from './keeper.ts';
 import { CONTROL_KEY, isShard, LeaseTable, segmentOf, segmentState, shardOf } from './lease-table.ts';
-import { Hold, Leases } from './leases.ts';
+import { ActiveLease, WorkerLeases } from './leases.ts';
 import { Reachability } from './reachability.ts';
 import { NO_METRICS, SILENT_LOG, type StreamsMetrics } from './report.ts';
-import { ShardReader, type Step, type StreamsClient } from './shard.ts';
+import { ShardReader, type ShardStep, type StreamsClient } from './shard.ts';
 import { probe } from './tables.ts';
 
 export * from './report.ts';
@@ -125,11 +125,11 @@ class DynamodbStreamsFeed implements Feed {
   readonly #closing = new AbortController();
   readonly #changes = new WaitQueue();
   readonly #table: LeaseTable;
-  readonly #mailbox: Mailbox<Hold>;
-  readonly #leases: Leases;
+  readonly #mailbox: Mailbox<ActiveLease>;
+  readonly #leases: WorkerLeases;
   readonly #keeper: Keeper;
   /** Why the last step of a shard or segment failed, or null if it did not. */
-  #failure: { readonly hold: Hold; readonly fault: Fault } | null = null;
+  #failure: { readonly hold: ActiveLease; readonly fault: Fault } | null = null;
 
   constructor(options: Required<DynamodbStreamsFeedOptions>) {
     const { client, leasesTable, name, workerId, clock, random, leaseMs } = options;
@@ -142,7 +142,7 @@ class DynamodbStreamsFeed implements Feed {
     const discovery = new Discovery({ ...options, table, censuses, signal });
     const reachability = new Reachability({ ...options, signal, followed: () => discovery.followed });
     const { streams } = reachability;
-    const over = (hold: Hold, isEnded: boolean): void => {
+    const over = (hold: ActiveLease, isEnded: boolean): void => {
       this.#mailbox.forget(hold);
       // A worker that is left without leases has no next step to clear it.
       if (this.#failure?.hold === hold) this.#failure = null;
@@ -150,14 +150,14 @@ class DynamodbStreamsFeed implements Feed {
       discovery.ended(hold.row);
       this.#keeper.kick();
     };
-    const pace = new Pace(clock, options.censusUnitsPerSecond);
+    const pace = new ReadUnitLimiter(clock, options.censusUnitsPerSecond);
     const lost = async (reason: string): Promise<void> => {
       await censuses.request(reason);
       this.#keeper.kick();
     };
     this.#table = table;
     this.#mailbox = new Mailbox(nonce);
-    this.#leases = new Leases({ ...options, table, me, leaseMs, over });
+    this.#leases = new WorkerLeases({ ...options, table, me, leaseMs, over });
     this.#keeper = new Keeper({
       ...options,
       table,
@@ -170,11 +170,11 @@ class DynamodbStreamsFeed implements Feed {
       signal,
       holdShard: (row, confirmedAtMs, { arn, label }) => {
         const shard = shardOf(row.key, label) ?? row.key;
-        return new Hold(row, new ShardReader({ ...options, streams, lost }, arn, shard, row), confirmedAtMs);
+        return new ActiveLease(row, new ShardReader({ ...options, streams, lost }, arn, shard, row), confirmedAtMs);
       },
       holdSegment: (row, confirmedAtMs) => {
         const segment = segmentOf(row.key) ?? 0;
-        return new Hold(row, new CensusReader({ ...options, pace }, segment, segmentState(row)), confirmedAtMs);
+        return new ActiveLease(row, new CensusReader({ ...options, pace }, segment, segmentState(row)), confirmedAtMs);
       },
       vanished: async (hold) => this.#deliver(hold, (await hold.missing?.vanished()) ?? null),
     });
@@ -254,7 +254,7 @@ class DynamodbStreamsFeed implements Feed {
     return Infinity;
   }
 
-  async #step(hold: Hold): Promise<void> {
+  async #step(hold: ActiveLease): Promise<void> {
     hold.isReading = true;
     try {
       this.#deliver(hold, await hold.reader.step(hold.stop.signal));
@@ -266,12 +266,12 @@ class DynamodbStreamsFeed implements Feed {
     this.#changes.wakeAll();
   }
 
-  #deliver(hold: Hold, step: Step | null): void {
+  #deliver(hold: ActiveLease, step: ShardStep | null): void {
     // Changes that were read under a lost lease are left to its next owner.
     if (step !== null && !hold.isOver) this.#mailbox.put({ ...step, source: hold });
   }
 
-  #report(hold: Hold, fault: Fault): void {
+  #report(hold: ActiveLease, fault: Fault): void {
     this.#options.log.warn(
       { lease: hold.row.key, reason: fault.message },
       'a shard or census segment cannot be read now; retrying',

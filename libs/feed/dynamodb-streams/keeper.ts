@@ -11,7 +11,7 @@ import {
   withTimeout,
 } from '@tidemark/kernel';
 import type { Censuses } from './census.ts';
-import { type Discovery, type Followed, shardRows } from './discovery.ts';
+import { type Discovery, type StreamListing, shardRows } from './discovery.ts';
 import { LeaseWatch, planLeases, type SeenLease } from './lease-plan.ts';
 import {
   type Control,
@@ -25,7 +25,7 @@ import {
   segmentText,
   shardOf,
 } from './lease-table.ts';
-import type { Hold, Leases } from './leases.ts';
+import type { ActiveLease, WorkerLeases } from './leases.ts';
 import { isReadable } from './lineage.ts';
 import type { Reachability } from './reachability.ts';
 
@@ -39,7 +39,7 @@ export interface KeeperParts extends ShareParts {
   readonly log: Logger;
   readonly signal: AbortSignal;
   /** Called for a shard that is gone. */
-  readonly vanished: (hold: Hold) => Promise<void>;
+  readonly vanished: (hold: ActiveLease) => Promise<void>;
 }
 
 const RETRY = { baseMs: 200, ceilingMs: 5000 };
@@ -216,13 +216,13 @@ export class Keeper {
 }
 
 interface ShareParts {
-  readonly leases: Leases;
+  readonly leases: WorkerLeases;
   readonly reachability: Reachability;
   readonly random: Random;
   readonly me: string;
   readonly leaseMs: number;
-  readonly holdShard: (row: LeaseRow, confirmedAtMs: number, followed: Followed) => Hold;
-  readonly holdSegment: (row: LeaseRow, confirmedAtMs: number) => Hold;
+  readonly holdShard: (row: LeaseRow, confirmedAtMs: number, followed: StreamListing) => ActiveLease;
+  readonly holdSegment: (row: LeaseRow, confirmedAtMs: number) => ActiveLease;
 }
 
 type Rows = ReadonlyMap<string, LeaseRow>;
@@ -251,7 +251,7 @@ class Share {
   }
 
   /** `askedAtMs` is when reading the rows began. */
-  async take(rows: Rows, control: Control, followed: Followed, askedAtMs: number): Promise<void> {
+  async take(rows: Rows, control: Control, followed: StreamListing, askedAtMs: number): Promise<void> {
     const { leases, holdShard, holdSegment, reachability } = this.#parts;
     const shards = shardRows(rows, followed.label);
     const readable = [...shards.values()].filter((row) => isReadable(row, followed.listing, shards));
@@ -275,7 +275,7 @@ class Share {
   async #takeShare(
     rows: readonly { readonly seen: LeaseRow | null; readonly next: LeaseRow }[],
     askedAtMs: number,
-    make: (row: LeaseRow, atMs: number) => Hold,
+    make: (row: LeaseRow, atMs: number) => ActiveLease,
   ): Promise<void> {
     const { me, leases, random } = this.#parts;
     const byKey = new Map(rows.map((row) => [row.next.key, row]));

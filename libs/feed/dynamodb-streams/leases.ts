@@ -12,7 +12,7 @@ export interface LeasesParts {
   readonly me: string;
   readonly leaseMs: number;
   /** Called for each lease that is no longer held, for whatever reason. */
-  readonly over: (hold: Hold, isEnded: boolean) => void;
+  readonly over: (hold: ActiveLease, isEnded: boolean) => void;
 }
 
 export interface Taking {
@@ -21,7 +21,7 @@ export interface Taking {
   /** What its new owner begins with. */
   readonly next: LeaseRow;
   readonly event: 'taken' | 'taken_over' | 'stolen';
-  readonly make: (row: LeaseRow, confirmedAtMs: number) => Hold;
+  readonly make: (row: LeaseRow, confirmedAtMs: number) => ActiveLease;
 }
 
 const WRITES_MAX = 16;
@@ -37,8 +37,8 @@ const WRITES_MAX = 16;
  * Another worker takes it only after it saw the row unchanged for leaseMs, and by then this worker has stopped reading
  * (FLD-5).
  */
-export class Leases {
-  readonly held = new Map<string, Hold>();
+export class WorkerLeases {
+  readonly held = new Map<string, ActiveLease>();
   readonly #parts: LeasesParts;
 
   constructor(parts: LeasesParts) {
@@ -46,7 +46,7 @@ export class Leases {
   }
 
   /** Whether the worker may read under it now. */
-  isConfirmed({ confirmedAtMs }: Hold): boolean {
+  isConfirmed({ confirmedAtMs }: ActiveLease): boolean {
     return this.#parts.clock.monotonic() - confirmedAtMs < this.#parts.leaseMs;
   }
 
@@ -87,7 +87,7 @@ export class Leases {
    * Stores the safe checkpoint, which renews the lease, or releases a lease that is at its end. Throws the faults of
    * the table.
    */
-  store(hold: Hold): Promise<void> {
+  store(hold: ActiveLease): Promise<void> {
     return hold.write(async () => {
       if (hold.isOver) return;
       if (hold.isEnded) return this.#release(hold, this.#parts.table);
@@ -120,14 +120,14 @@ export class Leases {
     });
   }
 
-  async #release(hold: Hold, table: LeaseTable): Promise<void> {
+  async #release(hold: ActiveLease, table: LeaseTable): Promise<void> {
     const { row, safe } = hold;
     const switches = safe === row.checkpoint ? row.switches : 0;
     const isStored = await table.release({ ...row, checkpoint: safe, switches, readAtMs: hold.readAtMs });
     this.#drop(hold, isStored ? 'released' : 'lost');
   }
 
-  #drop(hold: Hold, event: LeaseEvent, reason?: string): void {
+  #drop(hold: ActiveLease, event: LeaseEvent, reason?: string): void {
     if (hold.isOver) return;
     hold.stop.abort();
     this.held.delete(hold.row.key);
@@ -136,7 +136,7 @@ export class Leases {
     this.#parts.over(hold, event === 'released' && hold.isEnded);
   }
 
-  #report(event: LeaseEvent, { row }: Hold, reason?: string): void {
+  #report(event: LeaseEvent, { row }: ActiveLease, reason?: string): void {
     const { log, metrics } = this.#parts;
     metrics.lease(event);
     const fields = { lease: row.key, event, epoch: row.epoch, checkpoint: row.checkpoint, switches: row.switches };
@@ -150,7 +150,7 @@ export class Leases {
 }
 
 /** A lease that this worker holds, with the reader that works under it. */
-export class Hold {
+export class ActiveLease {
   readonly reader: ShardReader | CensusReader;
   /** Aborted when the lease is no longer held. */
   readonly stop = new AbortController();

@@ -1,13 +1,13 @@
 import { GetShardIteratorCommand } from '@aws-sdk/client-dynamodb-streams';
 import { responseKindOf } from '@tidemark/driver/dynamodb';
 import { type Clock, Fault, StoreWatch } from '@tidemark/kernel';
-import type { Followed } from './discovery.ts';
+import type { StreamListing } from './discovery.ts';
 import type { StreamsClient } from './shard.ts';
 
 export interface ReachabilityParts {
   readonly streams: StreamsClient;
   readonly pingViews: () => Promise<void>;
-  readonly followed: () => Followed | null;
+  readonly followed: () => StreamListing | null;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }

@@ -43,7 +43,7 @@ export interface ShardParts {
 }
 
 /** What one call returned, and the checkpoint once its effects are stored. */
-export interface Step {
+export interface ShardStep {
   readonly changes: readonly FeedChange[];
   readonly progress: string;
 }
@@ -100,7 +100,7 @@ export class ShardReader {
    * Reads one page, or returns null if there is nothing new. Rejects with a Fault if the stream does not respond, and
    * the shard is then due again later.
    */
-  async step(signal: AbortSignal): Promise<Step | null> {
+  async step(signal: AbortSignal): Promise<ShardStep | null> {
     try {
       this.#iterator ??= await this.#open(signal);
       const { Records = [], NextShardIterator } = await this.#page(this.#iterator, signal);
@@ -120,7 +120,7 @@ export class ShardReader {
   }
 
   /** The shard is no longer listed and cannot be read. */
-  async vanished(): Promise<Step> {
+  async vanished(): Promise<ShardStep> {
     await this.#parts.lost(`shard ${this.#shardId} is gone`);
     return this.#end([], 'vanished');
   }
@@ -151,7 +151,7 @@ export class ShardReader {
     return this.#parts.streams.send(command, { abortSignal: signal });
   }
 
-  #end(changes: readonly FeedChange[], event: 'ended' | 'vanished'): Step {
+  #end(changes: readonly FeedChange[], event: 'ended' | 'vanished'): ShardStep {
     this.dueAtMs = Infinity;
     this.isMissing = false;
     this.#parts.metrics.shard(event);
@@ -165,7 +165,7 @@ export class ShardReader {
     this.dueAtMs = clock.monotonic() + (records >= RECORDS_MAX ? 0 : this.#pollMs);
   }
 
-  async #recover(thrown: unknown): Promise<Step | null> {
+  async #recover(thrown: unknown): Promise<ShardStep | null> {
     const isOpening = this.#iterator === null;
     this.#iterator = null;
     this.#backOff();
@@ -190,7 +190,7 @@ export class ShardReader {
     throw faultOf(thrown, `the stream's shard ${this.#shardId}${readers}`);
   }
 
-  async #trimmed(): Promise<Step> {
+  async #trimmed(): Promise<ShardStep> {
     if (!this.#isCensusRequested) await this.#parts.lost(`shard ${this.#shardId} is trimmed behind ${this.#at}`);
     this.#parts.metrics.shard('trimmed');
     this.#isCensusRequested = true;
@@ -208,7 +208,7 @@ export class ShardReader {
     this.dueAtMs = clock.monotonic() + waitMs;
   }
 
-  #count({ kinds, madeAtMs }: ReadPage): void {
+  #count({ kinds, madeAtMs }: ShardPage): void {
     const { metrics, clock, log } = this.#parts;
     for (const [kind, count] of kinds) metrics.records(kind, count);
     // After an empty page nothing is known to be unread.
@@ -220,7 +220,7 @@ export class ShardReader {
   }
 }
 
-export interface ReadPage {
+export interface ShardPage {
   readonly changes: readonly FeedChange[];
   readonly kinds: ReadonlyMap<RecordKind, number>;
   /** Sequence number of the last record; null when there is none. */
@@ -229,7 +229,7 @@ export interface ReadPage {
   readonly madeAtMs: number | null;
 }
 
-export function readPage(records: readonly _Record[]): ReadPage {
+export function readPage(records: readonly _Record[]): ShardPage {
   const read = records.map(readRecord);
   const kinds = new Map<RecordKind, number>();
   for (const { kind } of read) kinds.set(kind, (kinds.get(kind) ?? 0) + 1);

@@ -69,7 +69,7 @@ export async function enableStream(client: DynamoClient, table: string, sleeper:
   await waitForTable(client, table, sleeper, isOn);
 }
 
-export interface ProbeParts extends ProbeWaits {
+export interface FeedProbeParts extends ProbeWaits {
   readonly client: DynamoClient;
   readonly streams: StreamsClient;
   readonly opsTable: string;
@@ -82,11 +82,11 @@ export interface ProbeParts extends ProbeWaits {
  * Throws `misconfigured` unless a worker can follow these tables: see probeTable. The ops table must have a stream, and
  * the fold's name must not be that of a fold of another table. Writes nothing.
  */
-export async function probe(parts: ProbeParts): Promise<void> {
+export async function probe(parts: FeedProbeParts): Promise<void> {
   refuseProblems([...(await opsProblems(parts)), ...(await leasesProblems(parts))]);
 }
 
-async function opsProblems(parts: ProbeParts): Promise<readonly string[]> {
+async function opsProblems(parts: FeedProbeParts): Promise<readonly string[]> {
   const setting = 'FOLD_OPS_TABLE';
   const definition = tableDefinition(parts.opsTable, OPS_KEY);
   const { problems, table } = await probeTable(parts, { setting, definition, rights: OPS_RIGHTS });
@@ -100,7 +100,7 @@ async function opsProblems(parts: ProbeParts): Promise<readonly string[]> {
   return [...problems, ...missing.map((problem) => `${setting}: ${problem}`)];
 }
 
-async function leasesProblems(parts: ProbeParts): Promise<readonly string[]> {
+async function leasesProblems(parts: FeedProbeParts): Promise<readonly string[]> {
   const { client, leasesTable: table, opsTable, name } = parts;
   const leases = { setting: 'FOLD_LEASES_TABLE', definition: leasesTable(table), rights: LEASES_RIGHTS };
   const { problems } = await probeTable(parts, leases);

@@ -21,7 +21,7 @@ import { OpDigests } from './op-digests.ts';
 import {
   BEHIND_OPS_MAX,
   type NamedPosition,
-  type Position,
+  type SubscriberPosition,
   digestOf,
   nextStep,
   parsePosition,
@@ -31,15 +31,15 @@ import {
 import { type DocumentName, type OpWrites, Writes } from './writes.ts';
 
 /** What a subscriber follows: the documents of a kind whose ids begin with the prefix. */
-export interface Topic {
+export interface SubscriptionTopic {
   readonly stream: string;
   readonly kind: string;
   readonly prefix: string;
 }
 
-export const topicDigest = ({ stream, kind, prefix }: Topic): string => digestOf([stream, kind, prefix]);
+export const topicDigest = ({ stream, kind, prefix }: SubscriptionTopic): string => digestOf([stream, kind, prefix]);
 
-export const isIn = ({ kind, prefix }: Topic, document: DocumentName): boolean =>
+export const isIn = ({ kind, prefix }: SubscriptionTopic, document: DocumentName): boolean =>
   document.kind === kind && document.id.startsWith(prefix);
 
 /** Null means from the start. */
@@ -50,7 +50,7 @@ export interface ChangesPage extends TailPage<Cursor> {
   readonly hasNews: boolean;
 }
 
-export interface PageBounds {
+export interface ChangesBounds {
   readonly documentsMax: number;
   readonly bytesMax: number;
 }
@@ -70,7 +70,7 @@ const READS_AT_ONCE = 16;
 /** A larger document is read alone, and only if the page still has room. */
 const AT_ONCE_BYTES_MAX = 1024 * 1024;
 /** Where a new subscriber waits: within a snapshot of no epoch. */
-const NOT_BEGUN: Position = { ...shownPosition(null), after: '' };
+const NOT_BEGUN: SubscriberPosition = { ...shownPosition(null), after: '' };
 
 /** One page, before it is encoded as text. */
 interface ChangePage extends Deletions {
@@ -80,7 +80,7 @@ interface ChangePage extends Deletions {
   readonly documents: readonly string[];
   readonly removed: readonly string[];
   /** This is the same object as the given position if there is nothing new. */
-  readonly next: Position;
+  readonly next: SubscriberPosition;
 }
 
 /**
@@ -110,7 +110,7 @@ export class ChangePages {
    * Reads from the start if `since` is null, or is a position of another topic or log. If there is nothing new, `next`
    * is `since`. Throws the faults of the stores, and `malformed`.
    */
-  async read(topic: Topic, since: Cursor, bounds: PageBounds): Promise<ChangesPage> {
+  async read(topic: SubscriptionTopic, since: Cursor, bounds: ChangesBounds): Promise<ChangesPage> {
     const named = topicDigest(topic);
     const given = since === null ? null : parsePosition(since, named);
     const { views, totals } = this.#options;
@@ -131,10 +131,10 @@ export class ChangePages {
   }
 
   async #page(
-    topic: Topic,
+    topic: SubscriptionTopic,
     given: NamedPosition | null,
     mark: StoredMark | null,
-    bounds: PageBounds,
+    bounds: ChangesBounds,
   ): Promise<ChangePage> {
     const since = given?.position ?? null;
     const shown = shownPosition(mark);
@@ -159,7 +159,7 @@ export class ChangePages {
     return (await this.#changes(topic, since, shown, mark, bounds)) ?? this.#newSnapshot(topic, shown, bounds);
   }
 
-  async #newSnapshot(topic: Topic, shown: Position, bounds: PageBounds): Promise<ChangePage> {
+  async #newSnapshot(topic: SubscriptionTopic, shown: SubscriberPosition, bounds: ChangesBounds): Promise<ChangePage> {
     await this.#assertInLog(topic.stream, shown.through);
     return { ...(await this.#snapshot(topic, shown, bounds)), isReset: true };
   }
@@ -179,7 +179,7 @@ export class ChangePages {
   }
 
   /** Every page has the mark that was read before the first one. What changed since then comes after the snapshot. */
-  async #snapshot(topic: Topic, at: Position, bounds: PageBounds): Promise<ChangePage> {
+  async #snapshot(topic: SubscriptionTopic, at: SubscriberPosition, bounds: ChangesBounds): Promise<ChangePage> {
     const { documents, next, ...deletions } = await this.#documents(topic, at.after, bounds);
     const texts = documents.map((document) => `{${documentMembers(document)}}`);
     return {
@@ -192,7 +192,11 @@ export class ChangePages {
   }
 
   /** The next documents of the topic above `after`. */
-  async #documents({ stream, kind, prefix }: Topic, after: string | null, bounds: PageBounds): Promise<DocumentPage> {
+  async #documents(
+    { stream, kind, prefix }: SubscriptionTopic,
+    after: string | null,
+    bounds: ChangesBounds,
+  ): Promise<DocumentPage> {
     const { views } = this.#options;
     const { documentsMax, bytesMax } = bounds;
     // A page begins above an id, and the first id may be the prefix itself.
@@ -221,11 +225,11 @@ export class ChangePages {
    * Returns null if some of the ops were removed from the log.
    */
   async #changes(
-    topic: Topic,
-    since: Position,
-    shown: Position,
+    topic: SubscriptionTopic,
+    since: SubscriberPosition,
+    shown: SubscriberPosition,
     mark: StoredMark | null,
-    { documentsMax, bytesMax }: PageBounds,
+    { documentsMax, bytesMax }: ChangesBounds,
   ): Promise<ChangePage | null> {
     const far = since.through + BEHIND_OPS_MAX;
     const end = { ...since, through: far < shown.through ? far : shown.through, late: shown.late };
@@ -253,9 +257,9 @@ export class ChangePages {
 
   /** Late ops come first, because a page is complete through its mark. */
   async #missingWrites(
-    topic: Topic,
-    since: Position,
-    end: Position,
+    topic: SubscriptionTopic,
+    since: SubscriberPosition,
+    end: SubscriberPosition,
     mark: StoredMark | null,
   ): Promise<readonly MissingWrites[] | null> {
     const { stream } = topic;
@@ -278,7 +282,7 @@ export class ChangePages {
   }
 
   /** The texts of those documents that are not large. */
-  async #readSmall(topic: Topic, ids: ReadonlySet<string>): Promise<ReadonlyMap<string, string | null>> {
+  async #readSmall(topic: SubscriptionTopic, ids: ReadonlySet<string>): Promise<ReadonlyMap<string, string | null>> {
     const texts = new Map<string, string | null>();
     const read = async (id: string) => {
       try {
@@ -292,7 +296,7 @@ export class ChangePages {
   }
 
   /** Returns null if there is no such document. */
-  async #textOf({ stream, kind }: Topic, id: string, bytesMax?: number): Promise<string | null> {
+  async #textOf({ stream, kind }: SubscriptionTopic, id: string, bytesMax?: number): Promise<string | null> {
     const document = await this.#options.views.document(stream, kind, id, bytesMax);
     return document && `{${documentMembers(document)}}`;
   }
@@ -303,13 +307,13 @@ interface MissingWrites {
   readonly ids: readonly string[];
   /** This is 0 if the op deletes nothing. */
   readonly deletedLamport: bigint;
-  readonly before: Pick<Position, 'through' | 'late'>;
+  readonly before: Pick<SubscriberPosition, 'through' | 'late'>;
 }
 
 /**
  * Whether documents that were read between the two are of one epoch, and hold everything through the mark of the first.
  */
-function isOfOneView(before: Position, after: Position): boolean {
+function isOfOneView(before: SubscriberPosition, after: SubscriberPosition): boolean {
   const isSame = before.epoch === after.epoch && before.revisions === after.revisions;
   return isSame && before.through <= after.through;
 }
@@ -317,7 +321,7 @@ function isOfOneView(before: Position, after: Position): boolean {
 function changesPage(
   texts: ReadonlyMap<string, string | null>,
   writes: readonly MissingWrites[],
-  next: Position,
+  next: SubscriberPosition,
 ): ChangePage {
   const documents = [...texts.values()].filter((text) => text !== null);
   const removed = [...texts].filter(([, text]) => text === null).map(([id]) => id);
@@ -326,7 +330,7 @@ function changesPage(
 }
 
 /** The end of a snapshot is news even without documents. */
-const hasNews = (since: Position | undefined, { isReset, documents, removed }: ChangePage): boolean =>
+const hasNews = (since: SubscriberPosition | undefined, { isReset, documents, removed }: ChangePage): boolean =>
   isReset || documents.length + removed.length > 0 || since?.after != null;
 
 /** JSON texts have line breaks only between tokens, and an event must have none. */

@@ -1,6 +1,6 @@
-import { type Position, nextStep, parsePosition, positionText, shownPosition } from './position.ts';
+import { type SubscriberPosition, nextStep, parsePosition, positionText, shownPosition } from './position.ts';
 
-const at = (fields: Partial<Position> = {}): Position => ({
+const at = (fields: Partial<SubscriberPosition> = {}): SubscriberPosition => ({
   epoch: 2,
   revisions: '9f86d081',
   through: 512n,

@@ -7,7 +7,7 @@ import { parseInt64 } from '@tidemark/wire';
  * What a subscriber has. It travels as the opaque text `next` and comes back as `since`, so that any worker can go on
  * (LIF-18).
  */
-export interface Position {
+export interface SubscriberPosition {
   readonly epoch: number;
   /** A digest of the revisions of the reducers that folded the epoch. */
   readonly revisions: string;
@@ -25,7 +25,7 @@ export interface Position {
 }
 
 /** Where a subscriber with everything would be. A stream without a mark shows epoch 0. */
-export function shownPosition(mark: StoredMark | null): Position {
+export function shownPosition(mark: StoredMark | null): SubscriberPosition {
   const revisions = [...(mark?.revisions ?? [])].sort(([a], [b]) => (a < b ? -1 : 1));
   return {
     epoch: mark?.epoch ?? 0,
@@ -44,7 +44,7 @@ export function digestOf(parts: readonly unknown[]): string {
 
 /** A position with digests of what it is a position of. */
 export interface NamedPosition {
-  readonly position: Position;
+  readonly position: SubscriberPosition;
   /** A digest of the position's stream, kind and prefix. */
   readonly topic: string;
   /** A digest of the op at `through`, which tells its log from others. */
@@ -97,8 +97,8 @@ const BEHIND_LATE_MAX = 100;
  *   Others would name other documents.
  */
 export function nextStep(
-  since: Position | null,
-  shown: Position,
+  since: SubscriberPosition | null,
+  shown: SubscriberPosition,
   mayName: boolean,
 ): 'snapshot' | 'continue' | 'changes' | 'nothing' {
   if (since?.epoch !== shown.epoch || since.revisions !== shown.revisions) return 'snapshot';

@@ -13,7 +13,7 @@ import { Rig } from '../testing/rig.ts';
 import { type ChangesJson, Subscriber, never, subscriptionsOf } from '../testing/subscriber.ts';
 import { OpDigests } from './op-digests.ts';
 import { ChangePages, topicDigest } from './pages.ts';
-import { parsePosition, type Position, positionText, shownPosition } from './position.ts';
+import { parsePosition, type SubscriberPosition, positionText, shownPosition } from './position.ts';
 import type { Subscriptions } from './subscriptions.ts';
 
 const S = '0.notes';
@@ -368,7 +368,7 @@ describe('a subscriber that is told "complete" lacks nothing', () => {
   afterEach(() => jest.restoreAllMocks());
 
   /** A worker that takes this part of a cursor from the view as it is now. */
-  const ignoring = (part: keyof Position, isInSnapshot: boolean) => (world: World) => {
+  const ignoring = (part: keyof SubscriberPosition, isInSnapshot: boolean) => (world: World) => {
     const { read } = ChangePages.prototype;
     jest.spyOn(ChangePages.prototype, 'read').mockImplementation(async function (
       this: ChangePages,

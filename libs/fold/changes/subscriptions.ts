@@ -4,7 +4,7 @@ import {
   type Events,
   LiveTail,
   type LiveTailOptions,
-  Readers,
+  WaitingReaders,
   type ReadersOptions,
   type WaitingReader,
 } from '@tidemark/kernel/tail';
@@ -15,11 +15,11 @@ import {
   type ChangePagesOptions,
   type ChangesPage as Page,
   type Cursor,
-  type PageBounds,
-  type Topic,
+  type ChangesBounds,
+  type SubscriptionTopic,
   isIn,
 } from './pages.ts';
-import { BEHIND_OPS_MAX, type Position, nextStep, shownPosition } from './position.ts';
+import { BEHIND_OPS_MAX, type SubscriberPosition, nextStep, shownPosition } from './position.ts';
 import type { DocumentName } from './writes.ts';
 
 export interface SubscriptionsOptions extends ChangePagesOptions, ReadersOptions, LiveTailOptions {
@@ -44,7 +44,7 @@ export class Subscriptions {
   readonly #options: SubscriptionsOptions;
   readonly #pages: ChangePages;
   readonly #shared: SharedPages;
-  readonly #readers: Readers<Cursor>;
+  readonly #readers: WaitingReaders<Cursor>;
   readonly #liveTail: LiveTail;
   readonly #streams = new Map<string, FollowedStream>();
 
@@ -52,7 +52,7 @@ export class Subscriptions {
     this.#options = options;
     this.#pages = new ChangePages(options);
     this.#shared = new SharedPages(options);
-    this.#readers = new Readers({ ...options, onLeft: (key) => this.#left(key) });
+    this.#readers = new WaitingReaders({ ...options, onLeft: (key) => this.#left(key) });
     this.#liveTail = new LiveTail(options);
   }
 
@@ -60,7 +60,13 @@ export class Subscriptions {
    * The next page. Without news it comes after `waitMs`, or when `gone` aborts or the worker stops. Faults: `malformed`
    * for the cursor, `overloaded` (too many subscribers), those of the stores.
    */
-  async poll(topic: Topic, since: Cursor, documentsMax: number, waitMs: number, gone: AbortSignal): Promise<Page> {
+  async poll(
+    topic: SubscriptionTopic,
+    since: Cursor,
+    documentsMax: number,
+    waitMs: number,
+    gone: AbortSignal,
+  ): Promise<Page> {
     const bounds = { documentsMax, bytesMax: PAGE_BYTES_MAX };
     const endsAtMs = this.#options.clock.monotonic() + waitMs;
     const page = await this.#read(topic, since, bounds);
@@ -73,7 +79,12 @@ export class Subscriptions {
     }
   }
 
-  async #nextNews(topic: Topic, reader: WaitingReader<Cursor>, bounds: PageBounds, endsAtMs: number): Promise<Page> {
+  async #nextNews(
+    topic: SubscriptionTopic,
+    reader: WaitingReader<Cursor>,
+    bounds: ChangesBounds,
+    endsAtMs: number,
+  ): Promise<Page> {
     for (;;) {
       const seen = reader.wakeups;
       const page = await this.#read(topic, reader.cursor, bounds);
@@ -89,7 +100,7 @@ export class Subscriptions {
    * Returns all pages as events. The first page is read here, so that its faults become error responses. Throws the
    * same faults as `poll`.
    */
-  async follow(topic: Topic, since: Cursor, documentsMax: number, gone: AbortSignal): Promise<Events> {
+  async follow(topic: SubscriptionTopic, since: Cursor, documentsMax: number, gone: AbortSignal): Promise<Events> {
     const reader = this.#enter(topic, since, gone);
     try {
       await this.#read(topic, since, { documentsMax, bytesMax: PAGE_BYTES_MAX });
@@ -104,13 +115,13 @@ export class Subscriptions {
     };
   }
 
-  #read(topic: Topic, since: Cursor, bounds: PageBounds): Promise<Page> {
+  #read(topic: SubscriptionTopic, since: Cursor, bounds: ChangesBounds): Promise<Page> {
     const key = JSON.stringify([keyOf(topic), since, bounds]);
     return this.#shared.read(key, since, () => this.#pages.read(topic, since, bounds));
   }
 
   /** The caller must call `leave`. */
-  #enter(topic: Topic, since: Cursor, gone: AbortSignal): WaitingReader<Cursor> {
+  #enter(topic: SubscriptionTopic, since: Cursor, gone: AbortSignal): WaitingReader<Cursor> {
     const reader = this.#readers.add(keyOf(topic), since, gone);
     const { stream } = topic;
     const followed = this.#streams.get(stream) ?? this.#followStream(stream);
@@ -168,7 +179,7 @@ export class Subscriptions {
    */
   async #written(
     stream: string,
-    told: Position | null,
+    told: SubscriberPosition | null,
     { shown, mark }: Seen,
   ): Promise<readonly DocumentName[] | null> {
     if (told === null || !this.#pages.mayName(mark)) return null;
@@ -184,14 +195,14 @@ export class Subscriptions {
 }
 
 interface Seen {
-  readonly shown: Position;
+  readonly shown: SubscriberPosition;
   readonly mark: StoredMark;
 }
 
 /** A stream with subscribers. */
 interface FollowedStream {
   /** The topics by key. `wokenAt` is the mark at which a topic's readers were last woken. */
-  readonly topics: Map<string, Topic & { wokenAt: bigint }>;
+  readonly topics: Map<string, SubscriptionTopic & { wokenAt: bigint }>;
   /** The newest mark. */
   seen: Seen | null;
   /** The mark up to which readers were woken. */
@@ -205,7 +216,7 @@ interface FollowedStream {
 const READERS_PER_MS = 20;
 const PACE_MS_MAX = 1000;
 
-const keyOf = ({ stream, kind, prefix }: Topic): string => JSON.stringify([stream, kind, prefix]);
+const keyOf = ({ stream, kind, prefix }: SubscriptionTopic): string => JSON.stringify([stream, kind, prefix]);
 
 /** How long a page is kept for others, and the bytes of all of them. */
 const KEPT_MS = 10_000;

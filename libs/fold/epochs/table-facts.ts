@@ -2,7 +2,7 @@ import type { OpStore } from '@tidemark/op-store';
 import type { FoldRules } from '@tidemark/tables';
 import type { ViewState, Views } from '@tidemark/views';
 import { isRebuildable } from './epoch-step.ts';
-import { type Obstacle, type StreamFacts, findObstacle } from './table-step.ts';
+import { type RebuildObstacle, type StreamEpochFacts, findObstacle } from './table-step.ts';
 
 interface Stores {
   readonly opStore: Pick<OpStore, 'floor'>;
@@ -10,7 +10,10 @@ interface Stores {
 }
 
 /** Reads the marks of the streams in one call, and then their floors. It leaves out streams without a shown epoch. */
-export async function readStreamFacts({ opStore, views }: Stores, streams: readonly string[]): Promise<StreamFacts[]> {
+export async function readStreamFacts(
+  { opStore, views }: Stores,
+  streams: readonly string[],
+): Promise<StreamEpochFacts[]> {
   const states = await views.marksOf(streams);
   return Promise.all(
     states.map(async ({ stream, mark, build }) => ({ stream, shown: mark, build, floor: await opStore.floor(stream) })),
@@ -22,7 +25,7 @@ export async function readObstacle(
   opStore: Stores['opStore'],
   file: FoldRules,
   { stream, mark, build }: ViewState,
-): Promise<Obstacle | null> {
+): Promise<RebuildObstacle | null> {
   const epochs = { shown: mark, build };
   if (findObstacle(file, epochs, 'ops_deleted') === null) return null;
   const floor = await opStore.floor(stream);

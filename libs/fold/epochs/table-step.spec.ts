@@ -4,7 +4,7 @@ import { MemoryTables, aTotal } from '../testing/totals.ts';
 import { StreamRevisions } from '../totals/revisions.ts';
 import {
   type BuildEvent,
-  type StreamFacts,
+  type StreamEpochFacts,
   type TableFacts,
   findLastCopy,
   findObstacle,
@@ -28,7 +28,7 @@ function mark(revision: number, names: string, notes: Partial<MarkNotes> = {}, r
   return { epoch: 1, version: 1, watermark: NOTHING_FOLDED, revisions, notes: { ...NO_NOTES, ...notes } };
 }
 
-function stream(shown: StoredMark, build: StoredMark | null = null, floor = 0n): StreamFacts {
+function stream(shown: StoredMark, build: StoredMark | null = null, floor = 0n): StreamEpochFacts {
   return { stream: S, shown, build, floor };
 }
 
@@ -45,11 +45,11 @@ const UNABLE = stream(OLD, null, 5n);
 const RENAMED = mark(3, 'b', CAUGHT_UP);
 
 /** By default, a build that adds the total b has caught up. */
-function table(facts: Partial<TableFacts>, others: StreamFacts[] = []): TableFacts {
+function table(facts: Partial<TableFacts>, others: StreamEpochFacts[] = []): TableFacts {
   return { ...stream(OLD), build: READY, others, wanted: worker(file(3, 'ab')), wasLogRestored: false, ...facts };
 }
 
-const CASES: Record<BuildEvent, [string, Partial<TableFacts>, StreamFacts[], string][]> = {
+const CASES: Record<BuildEvent, [string, Partial<TableFacts>, StreamEpochFacts[], string][]> = {
   caught_up: [
     ['an unsplit table', {}, [], 'switch'],
     ['all are ready', {}, [stream(OLD, READY, 5n)], 'switch'],

@@ -52,7 +52,7 @@ import {
 import { lackingOpsOf, unreadOpsOf } from '../totals/uncounted.ts';
 import { erasedThrough, isRebuildable } from './epoch-step.ts';
 
-export interface StreamFacts {
+export interface StreamEpochFacts {
   readonly stream: string;
   readonly shown: StoredMark;
   readonly build: StoredMark | null;
@@ -61,10 +61,10 @@ export interface StreamFacts {
 }
 
 /** The stream whose build is decided, and the rest of its table. */
-export interface TableFacts extends StreamFacts {
+export interface TableFacts extends StreamEpochFacts {
   readonly build: StoredMark;
   /** The table's other streams. It is empty unless the table is split. */
-  readonly others: readonly StreamFacts[];
+  readonly others: readonly StreamEpochFacts[];
   /** This worker's reducers, and its copy of the table's file. */
   readonly wanted: StreamRevisions;
   readonly wasLogRestored: boolean;
@@ -80,7 +80,7 @@ export type BuildEvent =
 
 export type TableStep =
   /** Show the build. First the `unchanged` streams get its revision, so that no earlier file can change them later. */
-  | { readonly kind: 'switch'; readonly unchanged: readonly StreamFacts[] }
+  | { readonly kind: 'switch'; readonly unchanged: readonly StreamEpochFacts[] }
   /** Keep both epochs up to date. `behind` ends by itself, and `held_back` needs an operator. */
   | { readonly kind: 'wait'; readonly why: 'held_back' | 'behind' }
   /** Drop the build, and keep the shown epoch. */
@@ -138,7 +138,7 @@ export function nextTableStep(facts: TableFacts, event: BuildEvent): TableStep {
 }
 
 /** Why a stream cannot follow its table's file. Then no stream of the table starts a build for that file. */
-export type Obstacle =
+export type RebuildObstacle =
   /** The file needs a rebuild, but ops were deleted. */
   | { readonly why: 'ops_deleted' }
   /** The file only removes these kinds, but they could not be computed again, and the file does not confirm that. */
@@ -147,9 +147,9 @@ export type Obstacle =
 /** Returns null if the stream has the totals of the file, can get them, or ignores the file for its low revision. */
 export function findObstacle(
   file: FoldRules,
-  { shown, build }: Pick<StreamFacts, 'shown' | 'build'>,
+  { shown, build }: Pick<StreamEpochFacts, 'shown' | 'build'>,
   log: 'complete' | 'ops_deleted',
-): Obstacle | null {
+): RebuildObstacle | null {
   if (!replaces(file, entryIn(shown.revisions)) || hasDefinition(shown, file)) return null;
   // A build for this file may be ahead of the deleted ops. If it is not, it is abandoned in its next turn.
   if (build !== null && revisionOf(build) >= file.revision && hasDefinition(build, file)) return null;
@@ -164,7 +164,7 @@ export function findObstacle(
  * since it began, and the file's `discard` does not name them. Returns null if the build has noted that already.
  */
 export function findLastCopy(
-  { stream, shown, build, floor }: StreamFacts,
+  { stream, shown, build, floor }: StreamEpochFacts,
   wanted: StreamRevisions,
 ): { readonly kinds: readonly string[]; readonly ops: number } | null {
   if (build === null || build.notes?.caughtUp?.lastCopy !== undefined) return null;
@@ -182,7 +182,7 @@ export function mayLackOps(facts: TableFacts): boolean {
 
 const SWITCH: TableStep = { kind: 'switch', unchanged: [] };
 
-function stateOf(other: StreamFacts, ours: TableFacts): StreamState {
+function stateOf(other: StreamEpochFacts, ours: TableFacts): StreamState {
   const { stream, shown, build, floor } = other;
   const target = ours.build;
   const revision = revisionOf(target);
@@ -204,7 +204,7 @@ function stateOf(other: StreamFacts, ours: TableFacts): StreamState {
 }
 
 /** Whether the stream is about to make a confirmed removal, which needs no ops. */
-function isRemovalDue({ stream, shown, build }: StreamFacts, wanted: StreamRevisions): boolean {
+function isRemovalDue({ stream, shown, build }: StreamEpochFacts, wanted: StreamRevisions): boolean {
   // A build that this worker continues blocks the removal, and may itself be waiting for our build.
   const keepsBuild = build !== null && wanted.order(stream, build.revisions) === 'same';
   return !keepsBuild && wanted.removal(stream, shown.revisions)?.isConfirmed === true;

@@ -8,7 +8,7 @@ import {
   withoutTotals,
 } from '../totals/revisions.ts';
 import { isRebuildable } from './epoch-step.ts';
-import type { StreamFacts } from './table-step.ts';
+import type { StreamEpochFacts } from './table-step.ts';
 
 /**
  * Returns the revisions for a new build, with the text under which its table already stores that definition. The texts
@@ -17,7 +17,7 @@ import type { StreamFacts } from './table-step.ts';
  * A stream that cannot be rebuilt keeps its text, so that text comes first. Next is an epoch that has reached the
  * build's revision, and then any shown epoch. Among equals, the first stream by name wins.
  */
-export function withTableText(revisions: Revisions, table: readonly StreamFacts[]): Revisions {
+export function withTableText(revisions: Revisions, table: readonly StreamEpochFacts[]): Revisions {
   const entry = entryIn(revisions);
   if (entry === null) return revisions;
   const streams = table.toSorted((a, b) => (a.stream < b.stream ? -1 : 1));

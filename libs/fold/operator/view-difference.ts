@@ -1,4 +1,4 @@
-import type { Document, Field, Member } from '@tidemark/views';
+import type { Document, DocumentField, Member } from '@tidemark/views';
 
 /** A document that is not the fold of its log. */
 export interface ViewDifference {
@@ -19,7 +19,7 @@ export interface ViewDifference {
 export interface Unmatched {
   readonly field: string;
   readonly member: string;
-  readonly shape: Field['shape'];
+  readonly shape: DocumentField['shape'];
   readonly seq: bigint;
 }
 

@@ -2,7 +2,7 @@ import { Fault } from '@tidemark/kernel';
 import type { ReadPage } from '@tidemark/op-store';
 import type { StoredMark } from '@tidemark/views';
 import { SearchPending } from '../epochs/row-searches.ts';
-import { HoleProjector, OPS_REMOVED, PAGE_BYTES_MAX, type Step } from './holes.ts';
+import { HoleProjector, OPS_REMOVED, PAGE_BYTES_MAX, type FoldStep } from './holes.ts';
 import { PageRun, type PageRunParts, type PausedRuns } from './page-run.ts';
 import { raiseFloor } from './watermark.ts';
 
@@ -78,7 +78,7 @@ export class EpochProjector {
         return { kind: 'more', mark, ops };
       if (isUsedUp) run?.close();
       const holes: EpochTurn['holes'] = pages === 0 || hasMoved ? turn.holes : null;
-      const stepping: Promise<Step | PageRun> = run
+      const stepping: Promise<FoldStep | PageRun> = run
         ? this.#goOn(stream, run, turn)
         : this.#step(stream, mark, { ...turn, holes }, hasMoved);
       const step = await stepping.catch(nullIfSearching);
@@ -98,7 +98,7 @@ export class EpochProjector {
   /**
    * With ranges above holes, a page is only tried after the mark has moved: what closed one hole may have closed all.
    */
-  async #step(stream: string, mark: StoredMark, turn: EpochTurn, hasMoved: boolean): Promise<Step | PageRun> {
+  async #step(stream: string, mark: StoredMark, turn: EpochTurn, hasMoved: boolean): Promise<FoldStep | PageRun> {
     const { foldedThrough, ahead } = mark.watermark;
     try {
       const page = ahead.length === 0 || hasMoved ? await this.#readPage(stream, foldedThrough, turn) : null;
@@ -113,7 +113,7 @@ export class EpochProjector {
   }
 
   /** Whatever is in the way of the next page ends the run, and is met again by the step after it. */
-  async #goOn(stream: string, run: PageRun, turn: EpochTurn): Promise<Step | PageRun> {
+  async #goOn(stream: string, run: PageRun, turn: EpochTurn): Promise<FoldStep | PageRun> {
     if (run.wantsAfter === null) return endOf(run);
     const page = await this.#readPage(stream, run.wantsAfter, turn).catch((thrown: unknown) => {
       if (isBelowFloor(thrown)) return null;
@@ -141,7 +141,7 @@ export class EpochProjector {
    * The log refuses to read below its floor. Ops there were removed before they were folded and cannot come back, so
    * the mark passes them.
    */
-  async #raiseFloor(stream: string, mark: StoredMark, thrown: Fault): Promise<Step> {
+  async #raiseFloor(stream: string, mark: StoredMark, thrown: Fault): Promise<FoldStep> {
     const { opStore, saver, count, log } = this.#parts;
     // The log may have given up several ranges. The fault names the end of the first, and the ops between them are
     // folded.
@@ -162,7 +162,7 @@ export class EpochProjector {
 }
 
 /** The saved mark, or the run if it has more to do. */
-async function endOf(run: PageRun): Promise<Step | PageRun> {
+async function endOf(run: PageRun): Promise<FoldStep | PageRun> {
   return run.wantsAfter === null && (await run.writeSome()) ? run.save() : run;
 }
 

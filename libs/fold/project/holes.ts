@@ -32,7 +32,7 @@ export interface StepCounts {
   bound(): void;
 }
 
-export interface Step {
+export interface FoldStep {
   /** This is the same object as before if nothing was found, and null if the epoch is no longer shown or built. */
   readonly mark: StoredMark | null;
   readonly ops: number;
@@ -74,7 +74,7 @@ export class HoleProjector {
    * If `holes` is null, it reads only above everything known, and closes no hole. `attempt` selects which of many holes
    * are read.
    */
-  async step(stream: string, mark: StoredMark, holes: { readonly attempt: number } | null): Promise<Step> {
+  async step(stream: string, mark: StoredMark, holes: { readonly attempt: number } | null): Promise<FoldStep> {
     const startedAtMs = this.#parts.clock.now();
     const unsaved: Unsaved = { state: mark.watermark, uncovered: [], late: [], onSaved: [] };
     const read: SeqRange[] = [];
@@ -99,7 +99,7 @@ export class HoleProjector {
    * Reads skipped seqs again. An op found there is folded at once and counted as `late`: until then the mark had
    * promised readers too much, so an operator must learn of it (FLD-2).
    */
-  async foldLate(stream: string, mark: StoredMark, ranges: readonly SeqRange[]): Promise<Step> {
+  async foldLate(stream: string, mark: StoredMark, ranges: readonly SeqRange[]): Promise<FoldStep> {
     const unsaved: Unsaved = { state: mark.watermark, uncovered: [], late: [], onSaved: [] };
     let ops = 0;
     for (const skipped of ranges) {

@@ -2,7 +2,7 @@ import type { ReadPage } from '@tidemark/op-store';
 import type { StoredMark, WatermarkState } from '@tidemark/views';
 import type { Tracer } from '@tidemark/kernel';
 import { traceparentsOf } from '@tidemark/wire';
-import { type Step, type StepParts, passMissing } from './holes.ts';
+import { type FoldStep, type StepParts, passMissing } from './holes.ts';
 import type { EmptySeqs, Uncovered } from './mark-saver.ts';
 import { runsOf, without } from './seq-ranges.ts';
 import type { Counting, TotalsProjector } from '../totals/totals-projector.ts';
@@ -102,7 +102,7 @@ export class PageRun {
     return false;
   }
 
-  async save(): Promise<Step> {
+  async save(): Promise<FoldStep> {
     const { saver } = this.#parts;
     const passed = { uncovered: this.#uncovered, empty: this.#empty, counting: this.#counting };
     const saved = await saver.save(this.#stream, this.mark, this.#watermark, passed);

@@ -4,7 +4,7 @@ import { shortestSpelling } from '../totals/decimal.ts';
 import { keyOf } from '../totals/group-id.ts';
 import { Periods } from '../totals/periods.ts';
 import { parseRecord } from '../totals/voids.ts';
-import { type Key, conditionsOf } from './plan.ts';
+import { type GroupKey, conditionsOf } from './plan.ts';
 
 /** An event time that is further ahead of the arrival is not trusted. */
 const AHEAD_MS_MAX = 86_400_000;
@@ -22,7 +22,7 @@ export class Concerns {
   readonly #toMs: number;
   readonly #period: QueryScope['period'];
   readonly #periods: Periods;
-  readonly #filter: readonly (readonly [string, readonly Key[]])[];
+  readonly #filter: readonly (readonly [string, readonly GroupKey[]])[];
   readonly #totalWhere: Where;
 
   /** `scope` and `cutoff` are from the query's response, and `where` is its parameter. By default all records count. */
@@ -71,7 +71,7 @@ export class Concerns {
   }
 
   #isOutsideFilter(record: JsonValue): boolean {
-    const spellingOf = (key: Key): Key => key && (shortestSpelling(key) ?? key);
+    const spellingOf = (key: GroupKey): GroupKey => key && (shortestSpelling(key) ?? key);
     return this.#filter.some(([field, keys]) => {
       const spelling = spellingOf(keyOf(plainValueAt(record, field)));
       return spelling !== null && !keys.some((key) => spellingOf(key) === spelling);

@@ -1,14 +1,14 @@
-import type { Period } from '@tidemark/tables';
+import type { PeriodUnit } from '@tidemark/tables';
 import { aTotal, field } from '../testing/totals.ts';
 import { Total } from '../totals/total.ts';
 import { planQuery } from './plan.ts';
 
-function totalBy(every: Period, zone: string): Total {
+function totalBy(every: PeriodUnit, zone: string): Total {
   const by = [field('time'), null].map((of) => ({ kind: 'period', field: of, every, zone }) as const);
   return new Total(aTotal('usage', { by }));
 }
 
-test.each<[Period, string, string, string, string]>([
+test.each<[PeriodUnit, string, string, string, string]>([
   ['day', 'UTC', '2026-03-31T23:59:59Z', '2026-03-31T00:00:00Z', '2026-04-01T00:00:00Z'],
   ['day', 'America/New_York', '2019-03-01T00:00:00Z', '2019-02-28T00:00:00-05:00', '2019-03-01T00:00:00-05:00'],
   ['day', 'Europe/Berlin', '2026-03-29T00:00:01+01:00', '2026-03-29T00:00:00+01:00', '2026-03-30T00:00:00+02:00'],

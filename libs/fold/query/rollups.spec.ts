@@ -1,4 +1,4 @@
-import type { Period, TotalRule } from '@tidemark/tables';
+import type { PeriodUnit, TotalRule } from '@tidemark/tables';
 import type { Views } from '@tidemark/views';
 import { type QueryParameters, streamName } from '@tidemark/wire';
 import { TableMarks } from '../read/table-marks.ts';
@@ -11,8 +11,8 @@ import { planQuery } from './plan.ts';
 import { Queries, type QueriesOptions } from './queries.ts';
 import { findRollupCommand } from './rollups.ts';
 
-const time = (every: Period, zone = 'UTC') => ({ kind: 'period', field: field('time'), every, zone }) as const;
-const arrival = (every: Period) => ({ ...time(every), field: null });
+const time = (every: PeriodUnit, zone = 'UTC') => ({ kind: 'period', field: field('time'), every, zone }) as const;
+const arrival = (every: PeriodUnit) => ({ ...time(every), field: null });
 const totalBy = (name: string, ...by: (string | TotalRule['by'][number])[]) => aTotal(name, { by, sum: ['units'] });
 
 const HOURLY = totalBy('usage', time('hour'), 'customer');

@@ -1,4 +1,4 @@
-import type { Field, FieldShape, Member } from '@tidemark/views';
+import type { DocumentField, FieldShape, Member } from '@tidemark/views';
 import { MemoryViews } from '@tidemark/views/testing';
 import * as fc from 'fast-check';
 import { findDocuments, findDocument, readWatermark, renderField } from './documents.ts';
@@ -134,7 +134,7 @@ describe('every answer', () => {
 
 type Entry = readonly [tag: string, value: string, lamport: bigint, site: bigint];
 
-function field(shape: FieldShape, ...entries: readonly Entry[]): Field {
+function field(shape: FieldShape, ...entries: readonly Entry[]): DocumentField {
   const members = entries.map(([tag, value, lamport, site]): [string, Member] => {
     return [tag, { value, version: { rank: 0n, lamport, site, seq: lamport + 100n } }];
   });

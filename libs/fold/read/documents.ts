@@ -2,7 +2,7 @@ import { Fault, compareUtf8, SKIPPED_FOR_TYPE } from '@tidemark/kernel';
 import {
   DELETION,
   FIRST_EPOCH,
-  type Field,
+  type DocumentField,
   type RegisterVersion,
   type StoredMark,
   type Views,
@@ -156,7 +156,10 @@ export function documentMembers({ kind, id, fields, stream }: MergedDocument): s
  * - latest: the value that is highest by these three
  * - counter: the exact sum over the sites, which may exceed 64 bits
  */
-export function renderField({ shape, members }: Field): { readonly value: string; readonly version: RegisterVersion } {
+export function renderField({ shape, members }: DocumentField): {
+  readonly value: string;
+  readonly version: RegisterVersion;
+} {
   const byAge = oldestFirst(members);
   const values = byAge.map((member) => member.value);
   const newest = byAge.at(-1);

@@ -2,7 +2,7 @@ import { type Clock, Fault, type Sleeper } from '@tidemark/kernel';
 import { type OpStore, headsOf } from '@tidemark/op-store';
 import type { StoredMark, Views } from '@tidemark/views';
 
-export interface Waited {
+export interface MarkWaitResult {
   /** The mark is at the seq or above it. */
   readonly reached: boolean;
   /** The mark as it is currently stored, or null if the stream has none. */
@@ -98,7 +98,7 @@ export class MarkWatch {
   }
 
   /** Resolves when the mark is at `seq`, or after `waitMs`, or when `signal` aborts. */
-  async waitFor(stream: string, seq: bigint, waitMs: number, signal?: AbortSignal): Promise<Waited> {
+  async waitFor(stream: string, seq: bigint, waitMs: number, signal?: AbortSignal): Promise<MarkWaitResult> {
     if (this.#waiting >= WAITERS_MAX)
       throw new Fault('overloaded', `${WAITERS_MAX} readers already wait for watermarks`, { retryAfterMs: 1000 });
     const waiter: Waiter = { seq, over: new AbortController() };
@@ -169,7 +169,7 @@ function isAt(mark: StoredMark | null, seq: bigint): boolean {
   return (mark?.watermark.foldedThrough ?? 0n) >= seq;
 }
 
-export interface OpWaited extends Waited {
+export interface OpWaited extends MarkWaitResult {
   /** The op's place in its stream, or null if the log does not hold it yet. */
   readonly seq: bigint | null;
 }

@@ -5,7 +5,7 @@ import { checkCounts, isRecordsKind, reshapedTables } from './event-domain.ts';
 import { eventReducer } from './event-reducer.ts';
 import { compileReading } from './read.ts';
 import { type Reduced, type Reducer, WRITTEN_TWICE, writesTwice } from './reducer.ts';
-import { type Frame, Names, Scope, isOpField, overlap } from './template.ts';
+import { type Frame, NameMatcher, Scope, isOpField, overlap } from './template.ts';
 import { type Documents, MERGES, compileWrite } from './write.ts';
 
 export interface LoadedReducers {
@@ -53,7 +53,7 @@ function compileDomain(domain: string, spot: Spot): CompiledDomain {
   const isOfEvents = domain === eventReducer.domain;
   const records = documents.entries().find(([kind, fields]) => isOfEvents && isRecordsKind(kind, fields));
   const kinds = documents.entries().filter(([kind]) => kind !== records?.[0]);
-  const declared: Documents = new Names(
+  const declared: Documents = new NameMatcher(
     kinds.map(([kind, fields]) => [kind, fields, fieldsOf(kind, fields, indexes)]),
     records && fieldsOf(...records, indexes),
   );
@@ -81,8 +81,8 @@ function compileDomain(domain: string, spot: Spot): CompiledDomain {
 /** Merges whose value can be read from a single cell. */
 const INDEXABLE: readonly Merge[] = ['last', 'first', 'set', 'grow_only'];
 
-function fieldsOf(kind: string, spot: Spot, indexes: FieldIndex[]): Names<Merge> {
-  return new Names(
+function fieldsOf(kind: string, spot: Spot, indexes: FieldIndex[]): NameMatcher<Merge> {
+  return new NameMatcher(
     spot.entries().map(([field, place]) => {
       if (!place.isObject()) return [field, place, place.oneOf(MERGES)];
       const { merge, indexed } = place.members(['merge', 'indexed']);

@@ -2,7 +2,7 @@ import { asFault } from '@tidemark/kernel';
 import { JsonNumber, JsonObject, type JsonValue, parseInt64, readJson, writeJson } from '@tidemark/wire';
 import type { MemberType, Spot } from './declaration.ts';
 import { jsonProblem } from './reducer.ts';
-import type { Frame, Part, PartType, Scope, Variable } from './template.ts';
+import type { Frame, TemplateValue, PartType, Scope, Variable } from './template.ts';
 
 /** Fills parts of the frame. Returns why the op cannot be read, without quoting its content, or null if it was read. */
 type Read = (frame: Frame) => string | null;
@@ -95,7 +95,7 @@ function split(variable: Variable, options: Spot, scope: Scope): Read {
     if (pieces.length !== names.length) return `${variable.name} has ${pieces.length} parts, not ${names.length}`;
     const filled = takesRest ? pieces.slice(0, -1) : pieces;
     if (filled.includes('')) return `${variable.name} has an empty part`;
-    for (const [at, slot] of slots.entries()) parts[slot] = pieces[at] as Part;
+    for (const [at, slot] of slots.entries()) parts[slot] = pieces[at] as TemplateValue;
     return null;
   });
 }
@@ -148,14 +148,14 @@ function objectOf(given: string): JsonObject | string {
 }
 
 /** Returns undefined if the member is missing, given twice, or of another type. */
-function partOf(object: JsonObject, { name, type, isOptional }: Member): Part | undefined {
+function partOf(object: JsonObject, { name, type, isOptional }: Member): TemplateValue | undefined {
   if (object.repeated.includes(name)) return undefined;
   const value = object.members.get(name);
   if (value === undefined || value === null) return isOptional ? null : undefined;
   return typed(value, type);
 }
 
-function typed(value: JsonValue, type: PartType): Part | undefined {
+function typed(value: JsonValue, type: PartType): TemplateValue | undefined {
   if (type === 'json') return writeJson(value);
   if (type === 'text') return typeof value === 'string' ? value : undefined;
   return value instanceof JsonNumber ? (parseInt64(value.text) ?? undefined) : undefined;

@@ -3,12 +3,12 @@ import type { Spot } from './declaration.ts';
 
 /** `json`: text that is one JSON value. `list`: non-empty texts. */
 export type PartType = 'text' | 'integer' | 'json' | 'list';
-export type Part = string | bigint | readonly string[] | null;
+export type TemplateValue = string | bigint | readonly string[] | null;
 
 /** One op while it is reduced, with the parts that `read` has parsed. */
 export interface Frame {
   readonly op: Op;
-  readonly parts: Part[];
+  readonly parts: TemplateValue[];
 }
 
 /** A name that templates can use. */
@@ -16,12 +16,12 @@ export interface Variable {
   readonly name: string;
   readonly type: PartType;
   readonly nullable: boolean;
-  readonly get: (frame: Frame) => Part;
+  readonly get: (frame: Frame) => TemplateValue;
   /** All possible values, if `when` lists them. */
   readonly allowed: readonly string[] | null;
 }
 
-const opField = (name: string, type: PartType, get: (op: Op) => Part, nullable = false): Variable => ({
+const opField = (name: string, type: PartType, get: (op: Op) => TemplateValue, nullable = false): Variable => ({
   name,
   type,
   nullable,
@@ -70,7 +70,7 @@ export class Scope {
   /** Changes what the name means from here on. */
   redefine(name: string, type: PartType, nullable = false): number {
     const slot = this.#slots++;
-    const get = ({ parts }: Frame): Part => parts[slot] ?? null;
+    const get = ({ parts }: Frame): TemplateValue => parts[slot] ?? null;
     this.#variables.set(name, { name, type, nullable, get, allowed: null });
     return slot;
   }
@@ -157,7 +157,7 @@ export interface Resolved<T> {
  * Declared names of kinds or fields: complete names, and prefixes, which end in `*`. No two of them match the same
  * name, so a template leads to one declaration whatever the op holds.
  */
-export class Names<T> {
+export class NameMatcher<T> {
   readonly #complete = new Map<string, T>();
   readonly #prefixes = new Map<string, T>();
   readonly #others: T | undefined;

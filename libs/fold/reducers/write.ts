@@ -1,10 +1,10 @@
 import { DELETION, type FieldShape, type RegisterChange, type ViewChange } from '@tidemark/views';
 import type { Merge, Spot } from './declaration.ts';
 import { isNameTooLong } from './reducer.ts';
-import { type Frame, type Names, type Scope, loneVariable, parseTemplate, textOf, valueOf } from './template.ts';
+import { type Frame, type NameMatcher, type Scope, loneVariable, parseTemplate, textOf, valueOf } from './template.ts';
 
 /** The fields of each kind. */
-export type Documents = Names<Names<Merge>>;
+export type Documents = NameMatcher<NameMatcher<Merge>>;
 
 /**
  * Adds the changes of the op at `seq`. Returns why the op cannot be folded, without quoting its content, or null if it
@@ -100,7 +100,7 @@ interface Target {
 
 type FieldWrite = (frame: Frame, target: Target, changes: ViewChange[]) => string | null;
 
-function compileField(verb: Verb, name: string, spot: Spot, scope: Scope, fields: Names<Merge>): FieldWrite {
+function compileField(verb: Verb, name: string, spot: Spot, scope: Scope, fields: NameMatcher<Merge>): FieldWrite {
   const field = fields.resolve(spot, parseTemplate(spot, scope, name));
   const misfit = field.declarations.find((merge) => !MERGES_OF[verb].includes(merge));
   if (misfit) spot.fail(`\`${verb}\` cannot be used on a field that is merged as ${misfit}`);

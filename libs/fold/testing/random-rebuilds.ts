@@ -6,7 +6,7 @@ import type { FoldRules } from '@tidemark/tables';
 import type { StoredMark, ViewState, Views } from '@tidemark/views';
 import { isRebuildable } from '../epochs/epoch-step.ts';
 import { readStreamFacts } from '../epochs/table-facts.ts';
-import type { StreamFacts } from '../epochs/table-step.ts';
+import type { StreamEpochFacts } from '../epochs/table-step.ts';
 import { FoldOperator } from '../operator/fold-operator.ts';
 import { eventReducer } from '../reducers/event-reducer.ts';
 import { normalizeWhere } from '../totals/comparison.ts';
@@ -283,7 +283,7 @@ function hasExtra(mark: StoredMark): boolean {
   return definitionIn(mark)?.totals.some(({ name }) => name === EXTRA.name) ?? false;
 }
 
-function countTexts(streams: readonly StreamFacts[]): number {
+function countTexts(streams: readonly StreamEpochFacts[]): number {
   return new Set(streams.map(({ shown }) => definitionTextIn(shown.revisions))).size;
 }
 

@@ -1,7 +1,7 @@
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import type { OpStore } from '@tidemark/op-store';
 import type { Views } from '@tidemark/views';
-import type { Topic } from '../changes/pages.ts';
+import type { SubscriptionTopic } from '../changes/pages.ts';
 import { Subscriptions, type SubscriptionsOptions } from '../changes/subscriptions.ts';
 import type { Reducer } from '../reducers/reducer.ts';
 
@@ -45,7 +45,7 @@ export interface ChangesJson {
 
 /** Does what docs/protocol/fold.md tells a subscriber to do. */
 export class Subscriber {
-  readonly topic: Topic;
+  readonly topic: SubscriptionTopic;
   since: string | null = null;
   /** By id: what it shows. */
   documents = new Map<string, object>();
@@ -54,7 +54,7 @@ export class Subscriber {
   through = 0n;
   resets = 0;
 
-  constructor(topic: Topic) {
+  constructor(topic: SubscriptionTopic) {
     this.topic = topic;
   }
 

@@ -1,10 +1,10 @@
 import type { FoldRules, FoldTables, TotalRule } from '@tidemark/tables';
 import type { Views } from '@tidemark/views';
-import { type Field, type Op, parseField } from '@tidemark/wire';
+import { type RecordField, type Op, parseField } from '@tidemark/wire';
 import type { FoldWorker } from '../worker/fold-worker.ts';
 import { type Rig, anEvent } from './rig.ts';
 
-export const field = (text: string): Field => parseField(text)!;
+export const field = (text: string): RecordField => parseField(text)!;
 
 interface TotalParts extends Partial<Record<'sum' | 'min' | 'max', readonly string[]>> {
   readonly by?: readonly (string | TotalRule['by'][number])[];

@@ -1,7 +1,7 @@
 import type { FoldRules } from '@tidemark/tables';
 import type { StoredMark } from '@tidemark/views';
 import { isRebuildable } from '../epochs/epoch-step.ts';
-import type { Obstacle, StreamFacts } from '../epochs/table-step.ts';
+import type { RebuildObstacle, StreamEpochFacts } from '../epochs/table-step.ts';
 import type { Rules } from '../worker/partitions.ts';
 import { findDroppedVoids, isSameVoid } from './comparison.ts';
 import {
@@ -31,7 +31,7 @@ const IMPORT_AGAIN =
 export function describeDisagreement(
   rules: Rules | 'unknown',
   mark: StoredMark,
-  obstacle: Obstacle | null,
+  obstacle: RebuildObstacle | null,
 ): string | null {
   // The reader of the folder reports an invalid file.
   if (rules === 'invalid' || rules === 'unknown') return null;
@@ -58,14 +58,14 @@ export function describeDisagreement(
  * Says how streams with different totals get the same ones again, if ops were deleted from some. Such a stream keeps
  * its totals, so the others must follow it. Returns null if no ops were deleted, or a build has yet to end.
  */
-export function describeDivergence(file: FoldRules | null, streams: readonly StreamFacts[]): string | null {
+export function describeDivergence(file: FoldRules | null, streams: readonly StreamEpochFacts[]): string | null {
   const kept = streams.filter(({ shown, floor }) => !isRebuildable(shown, floor));
   const [first] = kept;
   if (first === undefined || streams.some(({ build }) => build !== null)) return null;
   const known = [file, ...streams.map(({ shown }) => definitionIn(shown))].filter((definition) => definition !== null);
   const table = known[0]?.table;
   if (table === undefined) return null;
-  const definitionOf = ({ shown }: StreamFacts): Definition => definitionIn(shown) ?? { table, totals: [] };
+  const definitionOf = ({ shown }: StreamEpochFacts): Definition => definitionIn(shown) ?? { table, totals: [] };
   const earlier = revisionOf(first.shown);
   const next = Math.max(file?.revision ?? 0, ...streams.map(({ shown }) => revisionOf(shown))) + 1;
   const loss = describeLoss(definitionOf(first), known, `revision ${earlier}`);

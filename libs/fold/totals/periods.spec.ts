@@ -1,8 +1,8 @@
-import type { Period } from '@tidemark/tables';
+import type { PeriodUnit } from '@tidemark/tables';
 import { JsonNumber } from '@tidemark/wire';
 import { Periods } from './periods.ts';
 
-test.each<[Period, string, string, string]>([
+test.each<[PeriodUnit, string, string, string]>([
   ['minute', 'UTC', '2026-03-01T10:15:59.999Z', '2026-03-01T10:15:00Z'],
   ['minute', 'UTC', '2016-12-31T23:59:60Z', '2016-12-31T23:59:00Z'],
   ['hour', 'UTC', '2026-03-01 00:15+0530', '2026-02-28T18:00:00Z'],

@@ -23,12 +23,12 @@ export interface Task {
   /** Ops above that which are folded too. */
   aheadOps: bigint;
   /** Why the last turn made no progress, or null if it did. */
-  trouble: Trouble | null;
+  trouble: StuckReason | null;
   /** Whether it was logged that the stream waits for very long. */
   isAlarmed: boolean;
 }
 
-export type Trouble = Pick<StuckStream, 'kind' | 'message'>;
+export type StuckReason = Pick<StuckStream, 'kind' | 'message'>;
 
 interface Batch {
   readonly number: number;
@@ -152,7 +152,7 @@ export class Backlog {
   }
 
   /** Call this after a turn without progress. */
-  retryAt(task: Task, dueAtMs: number, trouble: Trouble): void {
+  retryAt(task: Task, dueAtMs: number, trouble: StuckReason): void {
     this.#moveToEnd(task, dueAtMs);
     task.retryAtMs = dueAtMs;
     task.attempt++;

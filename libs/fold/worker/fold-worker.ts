@@ -14,10 +14,10 @@ import { type FoldTables, changesFold } from '@tidemark/tables';
 import type { RosterEntry, StoredMark, Views } from '@tidemark/views';
 import { parsePartitionName } from '@tidemark/wire';
 import { backfillSeqBounds } from './backfill.ts';
-import { Backlog, type Task, type Trouble } from './backlog.ts';
+import { Backlog, type Task, type StuckReason } from './backlog.ts';
 import { BackgroundTasks } from './background-tasks.ts';
 import { WorkSharing } from './work-sharing.ts';
-import { MarkWatch, type OnMark, type Waited } from '../read/mark-watch.ts';
+import { MarkWatch, type OnMark, type MarkWaitResult } from '../read/mark-watch.ts';
 import { type Reducer, Reducers, digestsOf, revisionsOf } from '../reducers/reducer.ts';
 import { type FoldMetrics, type FoldStatus, MarkFindings, NO_METRICS, SILENT_LOG, type StuckStream } from './report.ts';
 import { type FoldTimelines, jumpedAbove } from '../epochs/restores.ts';
@@ -27,7 +27,7 @@ import { RemovedRows, obsoleteKinds } from '../epochs/removed-rows.ts';
 import { type Due, StreamProjector } from '../project/stream-projector.ts';
 import { Partitions } from './partitions.ts';
 import { SlowWork } from './slow-work.ts';
-import { Sweep } from './sweep.ts';
+import { WatermarkSweep } from './sweep.ts';
 import type { Membership } from './team.ts';
 import { TotalsNotices } from '../totals/notices.ts';
 import { StreamRevisions } from '../totals/revisions.ts';
@@ -137,7 +137,7 @@ export class FoldWorker {
   readonly #projector: StreamProjector;
   readonly #watch: MarkWatch;
   readonly #tasks: BackgroundTasks;
-  readonly #sweep: Sweep;
+  readonly #sweep: WatermarkSweep;
   readonly #division: WorkSharing | undefined;
   readonly #wanted: StreamRevisions;
   readonly #findings: MarkFindings;
@@ -197,7 +197,7 @@ export class FoldWorker {
     const parts = { ...options, backlog: this.#backlog, partitions, wanted, revisions, log };
     const onFound = (stream: string, head: bigint) => void (this.#leaves(stream, head) || this.#queue(stream, head));
     const onRetired = (stream: string) => this.#schedule(stream, { drop: true });
-    this.#sweep = new Sweep({ ...parts, sweepMs, onRead, onRetired, onFound });
+    this.#sweep = new WatermarkSweep({ ...parts, sweepMs, onRead, onRetired, onFound });
     this.#division =
       options.membership &&
       new WorkSharing({
@@ -295,7 +295,7 @@ export class FoldWorker {
    * aborts; with the mark at that moment (FLD-8). Throws the faults of the views, and `overloaded` while too many
    * readers wait.
    */
-  waitFor(stream: string, seq: bigint, waitMs: number, signal?: AbortSignal): Promise<Waited> {
+  waitFor(stream: string, seq: bigint, waitMs: number, signal?: AbortSignal): Promise<MarkWaitResult> {
     const waited = this.#watch.waitFor(stream, seq, waitMs, signal);
     if ((this.#division?.expected(stream) ?? -1n) >= seq) this.#watch.expect(stream, seq);
     return waited;
@@ -484,7 +484,7 @@ export class FoldWorker {
     }
   }
 
-  #retryLater(task: Task, trouble: Trouble): void {
+  #retryLater(task: Task, trouble: StuckReason): void {
     const { clock, random } = this.#options;
     const nowMs = clock.monotonic();
     const fields = { stream: task.stream, attempt: task.attempt, reason: trouble.message };

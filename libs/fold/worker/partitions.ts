@@ -16,7 +16,7 @@ import type { StoredMark, StreamMark, Views } from '@tidemark/views';
 import { layoutName, parsePartitionName, parseStreamName } from '@tidemark/wire';
 import type { FoldTimelines } from '../epochs/restores.ts';
 import { readObstacle } from '../epochs/table-facts.ts';
-import type { Obstacle } from '../epochs/table-step.ts';
+import type { RebuildObstacle } from '../epochs/table-step.ts';
 import type { Reducer } from '../reducers/reducer.ts';
 import { findRemoval, hasDefinition, rulesIn } from '../totals/revisions.ts';
 import { unreadOpsOf } from '../totals/uncounted.ts';
@@ -38,7 +38,7 @@ interface Agreed {
   /** Undefined if the table has no partitions, and no damage keeps it from following its file. */
   readonly rules?: Rules;
   /** The stream that keeps the earlier totals, because ops were deleted from it or are damaged. */
-  readonly keptBy?: { readonly stream: string; readonly obstacle: Obstacle };
+  readonly keptBy?: { readonly stream: string; readonly obstacle: RebuildObstacle };
   readonly isInDoubt?: true;
 }
 
@@ -134,7 +134,7 @@ export class Partitions {
   }
 
   /** Reads what keeps this one stream from following the file now. */
-  async readObstacle(stream: string, file: Rules): Promise<Obstacle | null> {
+  async readObstacle(stream: string, file: Rules): Promise<RebuildObstacle | null> {
     const { opStore, views } = this.#options;
     if (file === null || file === 'invalid') return null;
     const [state] = await views.marksOf([stream]);
@@ -158,7 +158,7 @@ export class Partitions {
   };
 
   /** What keeps all streams of the table at their earlier totals, as of the last `review`. */
-  obstacleOf(stream: string): Obstacle | null {
+  obstacleOf(stream: string): RebuildObstacle | null {
     return this.#agreed.get(this.tableOf(stream))?.keptBy?.obstacle ?? null;
   }
 

@@ -64,7 +64,7 @@ const RETRY: BackoffShape = { baseMs: 500, ceilingMs: 30_000 };
  * - The pass walks the log, and so also finds streams without a mark. It begins when a feed asks for it, and then
  *   repeats.
  */
-export class Sweep {
+export class WatermarkSweep {
   readonly #options: SweepOptions;
   readonly #requests = new WaitQueue();
   readonly #pass: Walk;

@@ -1,6 +1,6 @@
 import { type SenderSettings, isSigned } from '@tidemark/tables';
 import { type IngestResponse, refuse } from '../response.ts';
-import { EVERYTHING, type Permit, type Sender, permitOf } from '../permission.ts';
+import { EVERYTHING, type Permit, type IngestCaller, permitOf } from '../permission.ts';
 import { type TableSettings, type Tables, lookupRefusal } from '../tables.ts';
 import type { Headers } from './headers.ts';
 import { type BadSignature, type Signature, readSignature, signedAs } from './signatures.ts';
@@ -16,7 +16,7 @@ export interface SenderHead {
   /** Wall clock: when the request arrived. */
   readonly receivedMs: number;
   /** Absent if the service does not authenticate its callers, or the caller is a stranger. */
-  readonly sender?: Sender | undefined;
+  readonly sender?: IngestCaller | undefined;
   /** The token came in the parameter `access_token`. */
   readonly hasQueryToken?: boolean;
   /**

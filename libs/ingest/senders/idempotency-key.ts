@@ -1,6 +1,6 @@
 import { Fault } from '@tidemark/kernel';
 import type { IdField } from '@tidemark/tables';
-import { type Field, type JsonObject, findIn, idText } from '@tidemark/wire';
+import { type RecordField, type JsonObject, findIn, idText } from '@tidemark/wire';
 import type { RawRecord, Records } from '../decode.ts';
 import { rewrite } from '../field.ts';
 import { type Headers, headerOf, unquoted } from './headers.ts';
@@ -42,7 +42,7 @@ function withId(raw: RawRecord, idField: IdField, id: string): RawRecord {
   return { ...raw, text: isAbsent ? rewrite(text, [], edits) : rewrite(text, edits, []) };
 }
 
-function lacks(record: JsonObject, field: Field): boolean {
+function lacks(record: JsonObject, field: RecordField): boolean {
   const found = findIn(record, field);
   return found.kind === 'absent' || (found.kind === 'value' && idText(found.value).kind === 'none');
 }

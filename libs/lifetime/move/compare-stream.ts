@@ -14,18 +14,18 @@ import {
   segmentsOf,
   seqsIn,
   stateOf,
-  type StreamState,
+  type MovedStreamState,
 } from './stream-state.ts';
 
 /** How far this run has found a stream equal in both logs. Ops and kept ids never change, so that stays true. */
-export interface Compared {
+export interface ComparisonProgress {
   readonly opsThrough: bigint;
   readonly idsThrough: bigint;
   /** A hash of the state in which the whole stream was equal, or null if the source changed during the comparison. */
   readonly print: string | null;
 }
 
-export const NOT_COMPARED: Compared = { opsThrough: 0n, idsThrough: 0n, print: null };
+export const NOT_COMPARED: ComparisonProgress = { opsThrough: 0n, idsThrough: 0n, print: null };
 
 /**
  * Compares the stream in both stores. Call it after `copyStream`, with the same state. Throws `corrupt` with the first
@@ -34,9 +34,9 @@ export const NOT_COMPARED: Compared = { opsThrough: 0n, idsThrough: 0n, print: n
 export async function compareStream(
   parts: CopyParts,
   stream: string,
-  state: StreamState,
-  before: Compared,
-): Promise<Compared> {
+  state: MovedStreamState,
+  before: ComparisonProgress,
+): Promise<ComparisonProgress> {
   const opsThrough = await compareOps(parts, stream, state, before.opsThrough);
   const difference = await otherDifference(parts, stream, state, before);
   if (difference === null) return { opsThrough, idsThrough: state.life.floor, print: printOfState(state) };
@@ -45,13 +45,22 @@ export async function compareStream(
 }
 
 /** Returns true if the source has changed, or its last ops lie behind a hole that may still be filled. */
-async function mayBeUnfinished({ source, target }: CopyParts, stream: string, state: StreamState): Promise<boolean> {
+async function mayBeUnfinished(
+  { source, target }: CopyParts,
+  stream: string,
+  state: MovedStreamState,
+): Promise<boolean> {
   if (printOfState(await stateOf(source, stream)) !== printOfState(state)) return true;
   return source.lifetime.kind === 'two_phase' && (await lastOpOf(target, stream)) < state.head;
 }
 
 /** Returns the last seq that was compared. */
-async function compareOps(parts: CopyParts, stream: string, { life }: StreamState, after: bigint): Promise<bigint> {
+async function compareOps(
+  parts: CopyParts,
+  stream: string,
+  { life }: MovedStreamState,
+  after: bigint,
+): Promise<bigint> {
   const { source, target, isSealed } = parts;
   const through = await lastOpOf(target, stream);
   for (let at = highest(after, opsAbove(life)); at < through;) {
@@ -99,8 +108,8 @@ function isSameOp({ seq, op }: SequencedOp, copy: SeenOp | undefined): boolean {
 async function otherDifference(
   { source, target, base, count }: CopyParts,
   stream: string,
-  { head, life, prefixes }: StreamState,
-  before: Compared,
+  { head, life, prefixes }: MovedStreamState,
+  before: ComparisonProgress,
 ): Promise<string | null> {
   const copy = await stateOf(target, stream);
   // New ops get seqs above the base, so burned seqs at the end of an older timeline need no head.

@@ -15,7 +15,7 @@ import {
   plainSegment,
   segmentsOf,
   seqsIn,
-  type StreamState,
+  type MovedStreamState,
 } from './stream-state.ts';
 
 export interface CopyParts extends MoveEnds {
@@ -38,7 +38,7 @@ export interface CopyParts extends MoveEnds {
  * is written last, so its floor says which ids it has. A fault for which `isInputFault` holds means that the stream
  * cannot be moved.
  */
-export async function copyStream(parts: CopyParts, stream: string, state: StreamState): Promise<void> {
+export async function copyStream(parts: CopyParts, stream: string, state: MovedStreamState): Promise<void> {
   const { source, target, filler } = parts;
   const { head, life } = state;
   filler.assertHolds(stream);
@@ -58,7 +58,7 @@ export async function copyStream(parts: CopyParts, stream: string, state: Stream
   await filler.putStream(stream, head, life);
 }
 
-async function copyOps(parts: CopyParts, stream: string, { head, life }: StreamState): Promise<void> {
+async function copyOps(parts: CopyParts, stream: string, { head, life }: MovedStreamState): Promise<void> {
   const { target, filler } = parts;
   const after = highest(opsAbove(life), await lastOpOf(target, stream));
   for await (const ops of pagesOf(parts, stream, after, head)) {
@@ -109,7 +109,7 @@ async function assertFit({ target }: CopyParts, stream: string, ops: readonly Se
 }
 
 /** A SQL store keeps no head above its last op. It would reuse those seqs, although folds have passed them. */
-async function assertEndFits(parts: CopyParts, stream: string, { head, life }: StreamState): Promise<void> {
+async function assertEndFits(parts: CopyParts, stream: string, { head, life }: MovedStreamState): Promise<void> {
   const { source, target, base, isSealed } = parts;
   if (source.lifetime.kind !== 'two_phase' || target.lifetime.kind === 'two_phase' || head <= base) return;
   const last = highest(await lastOpOf(source, stream), life.erasedThrough);

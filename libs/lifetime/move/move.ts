@@ -1,6 +1,6 @@
 import { asFault, Fault, type FaultCode, type Random } from '@tidemark/kernel';
 import { encodeState, type LogFiller, type LogLifetime, NEW_LOG } from '@tidemark/op-store';
-import type { Compared } from './compare-stream.ts';
+import type { ComparisonProgress } from './compare-stream.ts';
 import { copyConsumers } from './consumers.ts';
 import type { MoveEnds } from './ends.ts';
 import { baseOf, joinMove, type Marks, recognisedBase, saveMark, unseal } from './marks.ts';
@@ -71,7 +71,7 @@ export async function moveLog(options: MoveOptions): Promise<Moved> {
 class Move {
   readonly #options: MoveOptions;
   readonly #filler: LogFiller;
-  readonly #compared = new Map<string, Compared>();
+  readonly #compared = new Map<string, ComparisonProgress>();
   readonly #counts = { streams: 0, copiedOps: 0, comparedOps: 0 };
   #marks: Marks;
   #phase: MoveProgress['phase'] = 'copy';

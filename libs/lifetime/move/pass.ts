@@ -1,5 +1,5 @@
 import { asFault, Fault, forEachConcurrent, isInputFault } from '@tidemark/kernel';
-import { type Compared, compareStream, differs, NOT_COMPARED } from './compare-stream.ts';
+import { type ComparisonProgress, compareStream, differs, NOT_COMPARED } from './compare-stream.ts';
 import { type CopyParts, copyStream } from './copy-stream.ts';
 import type { MoveEnd } from './ends.ts';
 import { isEmpty, printOfState, stateOf } from './stream-state.ts';
@@ -14,7 +14,7 @@ const NAMED_MAX = 10;
 
 export interface PassParts extends CopyParts {
   /** What earlier passes of this run have compared. */
-  readonly compared: Map<string, Compared>;
+  readonly compared: Map<string, ComparisonProgress>;
   /** Called after each stream that is not empty. */
   onStream(): void;
 }

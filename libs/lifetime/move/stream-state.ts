@@ -16,7 +16,7 @@ import type { MoveEnd } from './ends.ts';
 export const PAGE_OPS = 500;
 export const PAGE_BYTES = 2 * 1024 * 1024;
 
-export interface StreamState {
+export interface MovedStreamState {
   readonly head: bigint;
   /** Includes the last erasure, even if the log has no lifetime. */
   readonly life: StreamLifetime;
@@ -28,7 +28,7 @@ export interface StreamState {
  * The head is read first. So if an op up to the head repeats the id of an earlier op, the lifetime shows the erasure or
  * the expiry of ids that allowed it.
  */
-export async function stateOf(end: MoveEnd, stream: string): Promise<StreamState> {
+export async function stateOf(end: MoveEnd, stream: string): Promise<MovedStreamState> {
   const head = await end.opStore.head(stream);
   const [life, prefixes] = await Promise.all([lifeOf(end, stream), digestOf(end.transfer.prefixes(stream))]);
   return { head, life, prefixes };
@@ -54,7 +54,7 @@ export function seqsIn(
   return lifetime.seqsOf(stream, ids);
 }
 
-export function isEmpty({ head, life, prefixes }: StreamState): boolean {
+export function isEmpty({ head, life, prefixes }: MovedStreamState): boolean {
   return head === 0n && life.version === 0n && life.erasedThrough === 0n && prefixes === NO_ROWS;
 }
 

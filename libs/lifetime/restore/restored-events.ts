@@ -9,7 +9,7 @@
  * erasure, so events that arrived before both the erasure and the restore are dropped.
  */
 import { mapConcurrent } from '@tidemark/kernel';
-import type { AppendOutcome, LifetimeStore, Note, OpStore, Segment, StreamLifetime } from '@tidemark/op-store';
+import type { AppendOutcome, LifetimeStore, SeqAtTime, OpStore, Segment, StreamLifetime } from '@tidemark/op-store';
 import type { Op } from '@tidemark/wire';
 import type { LifetimeParts } from '../parts.ts';
 
@@ -87,7 +87,7 @@ export async function seqsOfEvents(
 export const arrivalWithoutId = (op: Op): number => (namesOf(op).length > 0 && Date.parse(op.wallClock)) || 0;
 
 /** The `deletedEvents` after the segment is deleted. Where an arrival was not noted, the present is a safe bound. */
-export function deletedEventsWith(life: StreamLifetime, segment: Segment, nowMs: number): Note {
+export function deletedEventsWith(life: StreamLifetime, segment: Segment, nowMs: number): SeqAtTime {
   const { deletedEvents, floor, erasedThrough } = life;
   const earlierMs = floor <= erasedThrough ? 0 : deletedEvents?.seq === floor ? deletedEvents.atMs : nowMs;
   return { seq: segment.last, atMs: Math.max(earlierMs, segment.newestEventMs ?? nowMs) };

@@ -2,9 +2,9 @@ import { CHAIN_START, NO_LIFETIME, type Segment, type StreamLifetime } from '@ti
 import type { SegmentDraft } from '../read/segment.ts';
 import { type CutFacts, type CutStep, nextStep, type Readings, SEGMENT_BYTES } from './cut-step.ts';
 import type { Holder } from './due.ts';
-import type { Rule } from './rules.ts';
+import type { RetentionRule } from './rules.ts';
 
-const ARCHIVES: Rule = {
+const ARCHIVES: RetentionRule = {
   streams: ['*'],
   ageMs: 1000,
   ops: Infinity,
@@ -13,7 +13,7 @@ const ARCHIVES: Rule = {
   idsMs: Infinity,
   snapshot: null,
 };
-const DELETES: Rule = { ...ARCHIVES, deletes: true };
+const DELETES: RetentionRule = { ...ARCHIVES, deletes: true };
 
 const SEGMENT: Segment = { after: 10n, last: 20n, ops: 10, bytes: 100, prev: CHAIN_START, chain: 'c', digest: 'd' };
 const FILELESS: Segment = { ...SEGMENT, digest: null };

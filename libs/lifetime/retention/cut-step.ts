@@ -2,7 +2,7 @@
 import type { LifetimeStore, Segment, StreamLifetime } from '@tidemark/op-store';
 import type { SegmentDraft } from '../read/segment.ts';
 import { type Holder, isSurplus } from './due.ts';
-import type { Rule } from './rules.ts';
+import type { RetentionRule } from './rules.ts';
 
 export const SEGMENT_BYTES = 4 * 1024 * 1024;
 /** The maximum number of gaps in a segment, which keeps its row small. */
@@ -24,14 +24,14 @@ export interface Readings {
 }
 
 /** A segment whose file equals the database, with the seqs that the database had of it. */
-export interface Compared {
+export interface VerifiedSegment {
   readonly segment: Segment;
   readonly seqs: readonly bigint[];
 }
 
 export interface CutFacts extends Readings {
   readonly life: StreamLifetime;
-  readonly rule: Rule;
+  readonly rule: RetentionRule;
   readonly store: LifetimeStore['kind'];
   readonly hasArchive: boolean;
   /** The number of ops in a full segment. */
@@ -41,7 +41,7 @@ export interface CutFacts extends Readings {
   /** Ops up to this seq are old enough to be cut. */
   readonly aged: bigint;
   /** The last comparison of this run. */
-  readonly compared: Compared | null;
+  readonly compared: VerifiedSegment | null;
   /** True if a reader held a due segment when this run last read the holders. */
   readonly isHeld: boolean;
   /** True if a draft of this run ended at an op that cannot be read. */

@@ -5,7 +5,7 @@ import {
   type ConsumerStore,
   Layouts,
   type LifetimeEffect,
-  type Pace,
+  type CutPace,
   type Segment,
   type SequencedOp,
   type StreamLifetime,
@@ -16,10 +16,18 @@ import { noteLayout } from '../restore/noted-layout.ts';
 import { arrivalWithoutId, deletedEventsWith } from '../restore/restored-events.ts';
 import { chained, fileOf, lineOf, SegmentDraft } from '../read/segment.ts';
 import { checkSegment, readSegment } from '../read/segment-cache.ts';
-import { type Compared, type CutStep, holderOf, isFull, nextStep, type Readings, SEGMENT_BYTES } from './cut-step.ts';
+import {
+  type VerifiedSegment,
+  type CutStep,
+  holderOf,
+  isFull,
+  nextStep,
+  type Readings,
+  SEGMENT_BYTES,
+} from './cut-step.ts';
 import { agedThrough, consumerHolder, headNote, type Holder, holdersOf, noted, reachedBy, restMs } from './due.ts';
-import type { Rule } from './rules.ts';
-import { printOf, Sweep } from './sweep.ts';
+import type { RetentionRule } from './rules.ts';
+import { printOf, CutSweep } from './sweep.ts';
 
 export interface CutParts extends LifetimeParts {
   readonly consumers: Pick<ConsumerStore, 'ofStream' | 'save'>;
@@ -33,7 +41,7 @@ export interface CutParts extends LifetimeParts {
 }
 
 /** A reader that keeps a due op in the database. */
-export interface Held {
+export interface BlockingReader {
   readonly by: Holder;
   readonly sinceMs: number;
 }
@@ -46,7 +54,7 @@ const PART_OPS = 250;
  * Returns the number of ops in a full segment. A segment without a file is smaller, because it is deleted in one
  * transaction.
  */
-export function segmentOpsOf({ segmentOps = SEGMENT_OPS, partOps = PART_OPS }: CutParts, rule: Rule): number {
+export function segmentOpsOf({ segmentOps = SEGMENT_OPS, partOps = PART_OPS }: CutParts, rule: RetentionRule): number {
   return rule.deletes ? partOps : segmentOps;
 }
 
@@ -64,32 +72,32 @@ export function segmentOpsOf({ segmentOps = SEGMENT_OPS, partOps = PART_OPS }: C
  * makes that fail too, so they always hold.
  */
 export class StreamCut {
-  held: Held | null = null;
+  held: BlockingReader | null = null;
   hasWrittenFiles = false;
   readonly #parts: CutParts;
   readonly #stream: string;
-  readonly #rule: Rule;
+  readonly #rule: RetentionRule;
   /** The newest op when the work began. It and later ops stay, so the work ends. */
   readonly #head: bigint;
   readonly #segmentOps: number;
   /** Null if the store cuts in one transaction. */
-  readonly #sweep: Sweep | null;
+  readonly #sweep: CutSweep | null;
   #aged = 0n;
-  #compared: Compared | null = null;
+  #compared: VerifiedSegment | null = null;
   #drafted: SegmentDraft | undefined;
   #hasUnlisted = false;
   #isBehind = false;
   /** Why some ops could not be listed. The ops before them are still cut. */
   #unreadable: Fault | null = null;
 
-  constructor(parts: CutParts, stream: string, head: bigint, rule: Rule) {
+  constructor(parts: CutParts, stream: string, head: bigint, rule: RetentionRule) {
     this.#parts = parts;
     this.#stream = stream;
     this.#head = head;
     this.#rule = rule;
     const { lifetime } = parts;
     this.#segmentOps = segmentOpsOf(parts, rule);
-    this.#sweep = lifetime.kind === 'two_phase' ? new Sweep({ ...parts, lifetime }, stream) : null;
+    this.#sweep = lifetime.kind === 'two_phase' ? new CutSweep({ ...parts, lifetime }, stream) : null;
   }
 
   /** Notes the time of the head. Call it before `run`. */
@@ -381,7 +389,7 @@ export class StreamCut {
     }
   }
 
-  async #pace(step: 'read' | 'cut', after?: bigint): Promise<Omit<Pace, 'isBehind'>> {
+  async #pace(step: 'read' | 'cut', after?: bigint): Promise<Omit<CutPace, 'isBehind'>> {
     const { lifetime } = this.#parts;
     if (lifetime.kind !== 'transactional' || !lifetime.pace) return { ops: PART_OPS, packedOps: 0 };
     const pace = await lifetime.pace(step, after === undefined ? undefined : { stream: this.#stream, after });

@@ -1,6 +1,6 @@
-import { NO_LIFETIME, type Note } from '@tidemark/op-store';
+import { NO_LIFETIME, type SeqAtTime } from '@tidemark/op-store';
 import { agedThrough, noted } from './due.ts';
-import type { Rule } from './rules.ts';
+import type { RetentionRule } from './rules.ts';
 
 const heads = [0, 25, 26].map((atMs, nth) => ({ atMs, seq: BigInt(10 * (nth + 1)) }));
 
@@ -11,11 +11,13 @@ test.each([
   ['and not where the rule deletes', 100, 0n, 99n, true, 10n],
   ['never the newest op', 999, 0n, 30n, false, 29n],
 ])('LIF-5: due by age: %s', (_, nowMs, floor, head, deletes, expected) => {
-  expect(agedThrough({ ...NO_LIFETIME, heads, floor }, { ageMs: 100, deletes } as Rule, head, nowMs)).toBe(expected);
+  expect(agedThrough({ ...NO_LIFETIME, heads, floor }, { ageMs: 100, deletes } as RetentionRule, head, nowMs)).toBe(
+    expected,
+  );
 });
 
 test('notes stay few, and a stream at rest gets none', () => {
-  let notes: readonly Note[] = [];
+  let notes: readonly SeqAtTime[] = [];
   for (let atMs = 1; atMs <= 1001; atMs++) notes = noted(notes, { atMs, seq: BigInt(atMs) }, 160);
   expect([notes.length, notes[0]?.atMs]).toEqual([17, 841]);
   expect(noted(notes, { atMs: 5000, seq: 1001n }, 160)).toBe(notes);

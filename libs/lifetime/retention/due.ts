@@ -6,12 +6,12 @@ import { lowest } from '@tidemark/kernel';
 import {
   type Consumer,
   type Hold,
-  type Note,
+  type SeqAtTime,
   type Segment,
   type StreamLifetime,
   unerasedBatches,
 } from '@tidemark/op-store';
-import type { Rule } from './rules.ts';
+import type { RetentionRule } from './rules.ts';
 
 const NOTES_PER_AGE = 16;
 
@@ -19,7 +19,7 @@ const NOTES_PER_AGE = 16;
  * Returns the notes with this one added if a new note is due, and otherwise the same array. Of the notes that have
  * reached the age, only the newest is kept.
  */
-export function noted(notes: readonly Note[], note: Note, ageMs: number): readonly Note[] {
+export function noted(notes: readonly SeqAtTime[], note: SeqAtTime, ageMs: number): readonly SeqAtTime[] {
   const last = notes.at(-1) ?? { atMs: -Infinity, seq: 0n };
   if (ageMs === Infinity || note.seq <= last.seq || note.atMs - last.atMs < ageMs / NOTES_PER_AGE) return notes;
   const aged = reachedBy(notes, note.atMs - ageMs);
@@ -29,7 +29,7 @@ export function noted(notes: readonly Note[], note: Note, ageMs: number): readon
 /** Returns the change that records the time of this head, or null if there is nothing to save. */
 export function headNote(
   life: StreamLifetime,
-  { head, rule }: { readonly head: bigint; readonly rule: Rule },
+  { head, rule }: { readonly head: bigint; readonly rule: RetentionRule },
   atMs: number,
 ): Pick<StreamLifetime, 'heads'> | null {
   const heads = noted(life.heads, { atMs, seq: head }, rule.ageMs);
@@ -38,13 +38,17 @@ export function headNote(
 }
 
 /** Whether the time of the floor has to be noted, or the ids of cut ops have to be forgotten. */
-export function hasIdsWork({ floor, floors, idsForgottenThrough }: StreamLifetime, rule: Rule, atMs: number): boolean {
+export function hasIdsWork(
+  { floor, floors, idsForgottenThrough }: StreamLifetime,
+  rule: RetentionRule,
+  atMs: number,
+): boolean {
   if (reachedBy(floors, atMs - rule.idsMs) > 0n) return true;
   return idsForgottenThrough < floor && noted(floors, { atMs, seq: floor }, rule.idsMs) !== floors;
 }
 
 /** Returns the highest seq that was noted up to that time, or 0 if there is none. */
-export function reachedBy(notes: readonly Note[], atMs: number): bigint {
+export function reachedBy(notes: readonly SeqAtTime[], atMs: number): bigint {
   return notes.findLast((note) => note.atMs <= atMs)?.seq ?? 0n;
 }
 
@@ -52,13 +56,18 @@ export function reachedBy(notes: readonly Note[], atMs: number): bigint {
  * Returns the seq up to which ops are old enough to be cut. The newest op never is. When an op reaches `age`, ops that
  * have reached 75 % of it are archived with it, so that a slow stream gets few files. Nothing is deleted early.
  */
-export function agedThrough({ heads, floor }: StreamLifetime, rule: Rule, head: bigint, nowMs: number): bigint {
+export function agedThrough(
+  { heads, floor }: StreamLifetime,
+  rule: RetentionRule,
+  head: bigint,
+  nowMs: number,
+): bigint {
   const older = (ageMs: number) => lowest(reachedBy(heads, nowMs - ageMs), head - 1n);
   return older(rule.deletes || older(rule.ageMs) <= floor ? rule.ageMs : 0.75 * rule.ageMs);
 }
 
 /** How long a stream can be left alone after a run, if nothing is appended. */
-export function restMs({ floor, idsForgottenThrough }: StreamLifetime, rule: Rule, head: bigint): number {
+export function restMs({ floor, idsForgottenThrough }: StreamLifetime, rule: RetentionRule, head: bigint): number {
   return (
     Math.min(floor < head - 1n ? rule.ageMs : Infinity, idsForgottenThrough < floor ? rule.idsMs : Infinity) /
     NOTES_PER_AGE
@@ -66,7 +75,7 @@ export function restMs({ floor, idsForgottenThrough }: StreamLifetime, rule: Rul
 }
 
 /** Whether the later segments alone reach a bound of the rule. */
-export function isSurplus({ keptOps, keptBytes }: StreamLifetime, rule: Rule, oldest: Segment): boolean {
+export function isSurplus({ keptOps, keptBytes }: StreamLifetime, rule: RetentionRule, oldest: Segment): boolean {
   return keptOps - oldest.ops >= rule.ops || keptBytes - oldest.bytes >= rule.bytes;
 }
 

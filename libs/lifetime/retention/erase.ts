@@ -2,13 +2,13 @@ import { asFault, Fault } from '@tidemark/kernel';
 import type { LifetimeParts } from '../parts.ts';
 import { noteLayout } from '../restore/noted-layout.ts';
 import { noteErasure, purge } from './erasure.ts';
-import type { Claim } from './ownership.ts';
+import type { ArchiveClaimer } from './ownership.ts';
 
 /**
  * Like `OpStore.erase`, but also removes segments and remembered ids (LIF-10). `claim` claims the archive. Throws
  * `conflict`, and erases nothing, if this relay may not change the archive.
  */
-export async function erase(parts: LifetimeParts, claim: Claim, stream: string): Promise<bigint> {
+export async function erase(parts: LifetimeParts, claim: ArchiveClaimer, stream: string): Promise<bigint> {
   const { database, lifetime, archive } = parts;
   await database.assertErasable?.();
   const log = await lifetime.log();

@@ -12,10 +12,10 @@ import { lineOf, SegmentDraft } from '../read/segment.ts';
 import { type CutParts, segmentOpsOf } from './cut.ts';
 import { type CutStep, nextStep, type Readings } from './cut-step.ts';
 import { agedThrough, hasIdsWork, headNote } from './due.ts';
-import type { Rule } from './rules.ts';
+import type { RetentionRule } from './rules.ts';
 
 export interface RuledStream extends StreamHead {
-  readonly rule: Rule;
+  readonly rule: RetentionRule;
 }
 
 /** Notes the heads, and returns the streams that need a StreamCut. It changes no op and no segment. */

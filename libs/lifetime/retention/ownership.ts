@@ -108,17 +108,17 @@ export async function claimArchive(parts: LifetimeParts, archive: Archive): Prom
   await changeLog(lifetime, ({ markedRun = 0 }) => (markedRun < raised.run ? { markedRun: raised.run } : null));
 }
 
-export type Claim = (archive: Archive) => Promise<void>;
+export type ArchiveClaimer = (archive: Archive) => Promise<void>;
 
 /**
  * Like `claimArchive`, but runs one claim at a time, because some buckets accept only one write a second to the marker.
  * All callers that arrive during a claim share the next one. They cannot join the running claim, which would miss a
  * copy that was made since it began.
  */
-export function sharedClaim(parts: LifetimeParts): Claim {
+export function sharedClaim(parts: LifetimeParts): ArchiveClaimer {
   let running: Promise<unknown> = Promise.resolve();
   let next: Promise<void> | null = null;
-  const begin: Claim = (archive) => {
+  const begin: ArchiveClaimer = (archive) => {
     next = null;
     const claim = claimArchive(parts, archive);
     running = Promise.allSettled([claim]);

@@ -17,7 +17,7 @@ export interface StreamHolders {
 }
 
 /** Manages the readers and folds that keep ops in the database (LIF-4). */
-export class Readers {
+export class NamedReaders {
   readonly #parts: LifetimeParts;
 
   constructor(parts: LifetimeParts) {

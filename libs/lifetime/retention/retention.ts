@@ -9,18 +9,18 @@ import {
 import { I64_MAX } from '@tidemark/wire';
 import { restingPagesOf } from '../pages.ts';
 import { changeLog, changeStream, enabledLog, leaseWork } from '../parts.ts';
-import { type CutParts, type Held, StreamCut } from './cut.ts';
+import { type CutParts, type BlockingReader, StreamCut } from './cut.ts';
 import { purge } from './erasure.ts';
 import { type RuledStream, withoutIdle } from './idle-streams.ts';
 import { assertOwner, claimArchive } from './ownership.ts';
-import { type Rule, ruleFor } from './rules.ts';
+import { type RetentionRule, ruleFor } from './rules.ts';
 import { dueScan, SCAN_MS } from './scan.ts';
 
 export interface RetentionOptions extends CutParts {
   /**
    * Returns the current rules. While it rejects, nothing is archived or cut. Null if this relay has no retention file.
    */
-  readonly rules: (() => Promise<readonly Rule[]>) | null;
+  readonly rules: (() => Promise<readonly RetentionRule[]>) | null;
   readonly everyMs: number;
 }
 
@@ -31,15 +31,15 @@ export interface RetentionStatus {
   /** The first few failures of the run. */
   readonly problems: string[];
   /** The longest time that a due op has been held. */
-  readonly heldMs: Record<Held['by']['kind'], number>;
+  readonly heldMs: Record<BlockingReader['by']['kind'], number>;
 }
 
 /** Finds the rule of a stream. A partition has that of its table. */
-type RuleOf = (stream: string) => Promise<Rule | undefined>;
+type RuleOf = (stream: string) => Promise<RetentionRule | undefined>;
 
 interface Run {
   readonly status: RetentionStatus;
-  readonly rules: readonly Rule[];
+  readonly rules: readonly RetentionRule[];
   readonly ruleOf: RuleOf;
   readonly mayDelete: boolean;
   /** False if the log has an archive that this relay cannot reach. */
@@ -258,7 +258,7 @@ export class Retention {
    * Returns a function that says whether the run may continue. When an operator corrects a rule, the run that follows
    * the old rule stops.
    */
-  #watch(rules: readonly Rule[], signal: AbortSignal | undefined): () => Promise<boolean> {
+  #watch(rules: readonly RetentionRule[], signal: AbortSignal | undefined): () => Promise<boolean> {
     const options = this.#options;
     let checkedAtMs = options.clock.monotonic();
     return async () => {

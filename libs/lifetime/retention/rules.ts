@@ -2,7 +2,7 @@ import { asFault, Fault, fileText } from '@tidemark/kernel';
 import { JsonNumber, JsonObject, readJson } from '@tidemark/wire';
 
 /** A bound that is not set is Infinity. */
-export interface Rule {
+export interface RetentionRule {
   /** Stream ids, or prefixes that end with `*`. */
   readonly streams: readonly string[];
   readonly ageMs: number;
@@ -15,14 +15,14 @@ export interface Rule {
 }
 
 /** Returns the first rule that matches the stream. */
-export function ruleFor(rules: readonly Rule[], stream: string): Rule | undefined {
+export function ruleFor(rules: readonly RetentionRule[], stream: string): RetentionRule | undefined {
   const fits = (pattern: string) =>
     pattern.endsWith('*') ? stream.startsWith(pattern.slice(0, -1)) : stream === pattern;
   return rules.find(({ streams }) => streams.some(fits));
 }
 
 /** Whether ops of the stream are ever deleted. A rule without a bound keeps them all. */
-export function deletesFrom(rules: readonly Rule[], stream: string): boolean {
+export function deletesFrom(rules: readonly RetentionRule[], stream: string): boolean {
   const rule = ruleFor(rules, stream);
   return rule?.deletes === true && Math.min(rule.ageMs, rule.ops, rule.bytes) < Infinity;
 }
@@ -31,7 +31,7 @@ export function deletesFrom(rules: readonly Rule[], stream: string): boolean {
  * Parses a retention file. Throws `misconfigured` with the position of the first mistake, because a file that deletes
  * data must never be guessed at (LIF-5).
  */
-export function parseRules(file: Uint8Array, hasArchive: boolean): Rule[] {
+export function parseRules(file: Uint8Array, hasArchive: boolean): RetentionRule[] {
   const { rules } = objectAt('the file', jsonOf(file), ['rules']);
   if (!Array.isArray(rules)) throw mistake('rules', 'must be a list');
   const parsed = rules.map((rule, at) => ruleAt(`rules[${at}]`, rule, hasArchive));
@@ -57,7 +57,7 @@ function jsonOf(file: Uint8Array): unknown {
 const DURATION = { example: '30d', units: { s: 1000, h: 3_600_000, d: 86_400_000 } };
 const SIZE = { example: '4GiB', units: { KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 } };
 
-function ruleAt(place: string, value: unknown, hasArchive: boolean): Rule {
+function ruleAt(place: string, value: unknown, hasArchive: boolean): RetentionRule {
   const given = objectAt(place, value, ['streams', 'age', 'ops', 'bytes', 'then', 'ids', 'snapshot']);
   const { streams, then = 'archive', snapshot = null } = given;
   const ops = given['ops'] instanceof JsonNumber ? Number(given['ops'].text) : given['ops'];

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import type { RetentionScan } from '@tidemark/op-store';
-import type { Rule } from './rules.ts';
+import type { RetentionRule } from './rules.ts';
 
 /** How often all streams of a store with a due list are visited, unless the scan has to rest longer. */
 export const SCAN_MS = 86_400_000;
@@ -13,7 +13,7 @@ const REST_MS = 250_000;
  */
 export function dueScan(
   last: RetentionScan | undefined,
-  rules: readonly Rule[],
+  rules: readonly RetentionRule[],
   nowMs: number,
   isNewRelay: boolean,
 ): RetentionScan | null {

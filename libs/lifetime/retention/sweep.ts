@@ -26,7 +26,7 @@ export const printOf = (line: string): string => hash('sha256', line, 'base64url
  * The second phase of a cut, which removes the ops below the floor. An op that a segment contains is simply removed.
  * Any other op was stored late, by a relay that takes its seq before it writes, and is first appended again (LIF-9).
  */
-export class Sweep {
+export class CutSweep {
   readonly #parts: SweepParts;
   readonly #stream: string;
   #file: { readonly digest: string; readonly text: SegmentText } | null = null;

@@ -6,7 +6,7 @@ import { MemoryViews, MemoryViewsStore } from '@tidemark/views/testing';
 import { encodePage } from '@tidemark/wire';
 import { folderOf } from '../read/segment.ts';
 import { wholeLog } from '../read/whole-log.ts';
-import { FoldReporter, Readers } from '../retention/readers.ts';
+import { FoldReporter, NamedReaders } from '../retention/readers.ts';
 import { Retention } from '../retention/retention.ts';
 import { HOUR, idsOf, type LifetimeCase, type Rig, rulesOf } from './rig.ts';
 
@@ -251,7 +251,7 @@ const ruleCases: readonly LifetimeCase[] = [
     async run(rig) {
       await rig.push(22);
       const views = new MemoryViews(new MemoryViewsStore());
-      const [fold, readers] = [new FoldReporter(rig.parts, 'f', views), new Readers(rig.parts)];
+      const [fold, readers] = [new FoldReporter(rig.parts, 'f', views), new NamedReaders(rig.parts)];
       const floorAfter = async (change: unknown) => {
         await change;
         await rig.retain(ARCHIVE);
@@ -281,7 +281,7 @@ function leaseBesideDeletion(rig: Rig) {
   const granted = new Map<string, boolean>();
   return {
     lease: async (stream: string) =>
-      granted.set(stream, (await new Readers(rig.parts).hold(stream, 'r', 3n, HOUR).catch(() => 0)) > 0),
+      granted.set(stream, (await new NamedReaders(rig.parts).hold(stream, 'r', 3n, HOUR).catch(() => 0)) > 0),
     deletion: (stream: string) => rig.cut(stream, DELETE),
     check: async (stream: string) =>
       expect((await rig.parts.database.read(stream, 0n, 1)).next).toBe(granted.get(stream) ? 4n : 7n),

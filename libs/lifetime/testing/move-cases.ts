@@ -5,7 +5,7 @@ import { unsealLog } from '../move/marks.ts';
 import type { MoveProgress } from '../move/move.ts';
 import { recogniseCopy } from '../restore/copy.ts';
 import { holdsWebhooks, resumeWebhooks } from '../restore/webhook-hold.ts';
-import { Readers } from '../retention/readers.ts';
+import { NamedReaders } from '../retention/readers.ts';
 import { changeStream } from '../parts.ts';
 import { beforeWrites, Killed, type MoveRig, seenOf } from './move-rig.ts';
 import { HOUR, idsOf, Rig } from './rig.ts';
@@ -29,7 +29,7 @@ async function fill(rig: MoveRig): Promise<void> {
   await from.push(1, 'op', 'forgotten');
   for (const stream of ['erased', 'refilled']) await from.log.erase(stream);
   await from.push(2, 'op', 'refilled');
-  await new Readers(from.parts).hold('plain', 'export', 3n, 100 * HOUR);
+  await new NamedReaders(from.parts).hold('plain', 'export', 3n, 100 * HOUR);
   await (await rig.source()).prefixRegistry.register('prefixes', 'ab', 'first');
 }
 

@@ -5,7 +5,7 @@ import type { ViewState } from '@tidemark/views';
 import { recogniseCopy } from '../restore/copy.ts';
 import { findLost } from '../restore/missing-files.ts';
 import { recover } from '../restore/recover.ts';
-import { FoldReporter, Readers } from '../retention/readers.ts';
+import { FoldReporter, NamedReaders } from '../retention/readers.ts';
 import { verifyStream } from '../verify/verify.ts';
 import { verifyShort } from '../verify/verify-short.ts';
 import { HOUR, type LifetimeCase, type Rig } from './rig.ts';
@@ -71,7 +71,7 @@ export const sqlPageCases: readonly LifetimeCase[] = [
           await callsOf(rig, async () => expect((await shortOf(rig)).size).toBe(last)),
           await callsOf(rig, () => findLost(parts, null)),
           await callsOf(rig, () => recover(parts, { after: '*' })),
-          await callsOf(rig, () => new Readers(parts).list(null, 100)),
+          await callsOf(rig, () => new NamedReaders(parts).list(null, 100)),
         ];
       };
       const few = await walks(1, 1);

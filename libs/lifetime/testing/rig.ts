@@ -6,7 +6,7 @@ import { readAll, someOps } from '@tidemark/op-store/testing';
 import { wholeLog } from '../read/whole-log.ts';
 import { type CutParts, StreamCut } from '../retention/cut.ts';
 import { Retention } from '../retention/retention.ts';
-import { parseRules, type Rule } from '../retention/rules.ts';
+import { parseRules, type RetentionRule } from '../retention/rules.ts';
 import { verifyStream } from '../verify/verify.ts';
 import { type Damage, sqlDamage } from './damage.ts';
 
@@ -163,7 +163,7 @@ export class Rig {
   }
 }
 
-export const rulesOf = (rule: object): Rule[] =>
+export const rulesOf = (rule: object): RetentionRule[] =>
   parseRules(Buffer.from(JSON.stringify({ rules: [{ streams: ['*'], ...rule }] })), true);
 
 export const idsOf = (count: number, prefix = 'op'): string[] => someOps(count, prefix).map(({ opId }) => opId);

@@ -4,7 +4,7 @@ import { anOp } from '../testing/index.ts';
 import {
   layoutOf,
   planRound,
-  type Position,
+  type RoundStart,
   type Round,
   ROUND_UNITS,
   transactItems,
@@ -14,7 +14,7 @@ import {
 import { opItem } from './op-row.ts';
 import { aWaitingOp } from '../testing/dynamodb/store.ts';
 
-const AT_NINE: Position = { counter: 9n, base: 9n, flip: null };
+const AT_NINE: RoundStart = { counter: 9n, base: 9n, flip: null };
 
 function waiting(n: number, of: Partial<WaitingOp> = {}): WaitingOp[] {
   return Array.from({ length: n }, (_, i) => aWaitingOp(`op-${i + 1}`, of));

@@ -34,7 +34,7 @@ export interface WaitingOp {
 }
 
 /** Where a round begins. */
-export interface Position {
+export interface RoundStart {
   /** The expected counter. 0 also matches a missing counter. */
   readonly counter: bigint;
   /** The seq before the round's first one: the counter, or a higher seq that is occupied. */
@@ -60,7 +60,7 @@ export interface Round<W extends WaitingOp = WaitingOp> {
  */
 export function planRound<W extends WaitingOp>(
   waiting: readonly W[],
-  { counter, base, flip }: Position,
+  { counter, base, flip }: RoundStart,
   opsMax: number,
   unitsMax = ROUND_UNITS.usual,
 ): Round<W> {
@@ -82,7 +82,7 @@ export function planRound<W extends WaitingOp>(
 }
 
 /** The index of each part of a round in its transaction, and so in the reasons of its cancellation. */
-export interface Layout {
+export interface TransactionLayout {
   readonly counter: number;
   /** The position of each op's claim, or null for an op without one. */
   readonly claims: readonly (number | null)[];
@@ -93,7 +93,7 @@ export interface Layout {
 }
 
 /** Counter, claims, check, ops. With one op these are the four items of the older protocol. */
-export function layoutOf({ ops, check }: Pick<Round, 'ops' | 'check'>): Layout {
+export function layoutOf({ ops, check }: Pick<Round, 'ops' | 'check'>): TransactionLayout {
   let next = 1;
   const claims = ops.map(({ isClaimed }) => (isClaimed ? next++ : null));
   const checkAt = check === null ? null : next++;

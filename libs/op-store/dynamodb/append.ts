@@ -3,15 +3,15 @@ import { asFault, backoffMs, type BackoffShape, Fault, type Logger, type Runtime
 import { claimSeq, type Op } from '@tidemark/wire';
 import type { AppendOutcome, ConditionalOutcome, ConditionFailed, OpStore } from '../port.ts';
 import { assertOneRound, contended, endOfAppend, mayBeRepeat, noSeqLeft, refusedRound } from './append-faults.ts';
-import { planRound, type Position, type Round, ROUND_UNITS, type WaitingOp, writeUnits } from './append-round.ts';
+import { planRound, type RoundStart, type Round, ROUND_UNITS, type WaitingOp, writeUnits } from './append-round.ts';
 import { type ConditionParts, readHeadState } from './condition.ts';
-import { ClaimReader, findClaims, type Finding, type FindParts, type Sought, untilShown } from './find-stored.ts';
+import { ClaimReader, findClaims, type ClaimLookup, type FindParts, type Sought, untilShown } from './find-stored.ts';
 import type { DynamoLifetime } from './lifetime.ts';
 import { assertStreamId, claimItemBytes, fittingOf, opItemBytes } from './op-row.ts';
 import { type DynamoMetrics, RareWarning } from './report.ts';
 import { type RoundResponse, transact } from './send-round.ts';
 import type { FailedClaim } from './settle-round.ts';
-import { type StreamEnd, StreamEnds } from './stream-end.ts';
+import { type CachedStreamEnd, StreamEnds } from './stream-end.ts';
 import { Aborted, untilAborted } from './aborted.ts';
 
 export interface AppendParts extends ConditionParts, Runtime {
@@ -125,7 +125,7 @@ class Append {
   readonly #parts: AppendParts & FindParts;
   readonly #throttles: RareWarning;
   readonly #stream: string;
-  readonly #end: StreamEnd;
+  readonly #end: CachedStreamEnd;
   readonly #unwanted: AbortSignal | undefined;
   /** The waiting ops in the given order, with each op id once. */
   #waiting: Pending[] = [];
@@ -144,7 +144,7 @@ class Append {
     parts: AppendParts & FindParts,
     throttles: RareWarning,
     stream: string,
-    end: StreamEnd,
+    end: CachedStreamEnd,
     unwanted: AbortSignal | undefined,
   ) {
     this.#parts = parts;
@@ -265,7 +265,7 @@ class Append {
    * Returns the position of the next round. It costs two parallel Queries for a stream that this process never wrote.
    * `head` is below `base` after a restore.
    */
-  async #position(): Promise<Position & { readonly head: bigint }> {
+  async #position(): Promise<RoundStart & { readonly head: bigint }> {
     const end = this.#end;
     const topOf = (options: SendOptions): Promise<bigint> => this.#parts.table.top(this.#stream, options);
     const counterOf = async (options: SendOptions): Promise<bigint> =>
@@ -388,7 +388,7 @@ class Append {
     this.#isHalfSeen = false;
     let stored = 0;
     let found = 0;
-    findings.forEach((finding: Finding, i) => {
+    findings.forEach((finding: ClaimLookup, i) => {
       const { waiting } = sought[i] as { waiting: Pending };
       if (finding.kind === 'free') return;
       found++;
@@ -401,7 +401,7 @@ class Append {
     return { stored, found };
   }
 
-  #goUnclaimed(waiting: Pending, finding: Finding & { readonly kind: 'foreign' | 'dead' }): void {
+  #goUnclaimed(waiting: Pending, finding: ClaimLookup & { readonly kind: 'foreign' | 'dead' }): void {
     waiting.isClaimed = false;
     this.#parts.metrics.collision();
     const fields = { op: waiting.op.opId, owner: finding.opId, claim: waiting.claimSeq };

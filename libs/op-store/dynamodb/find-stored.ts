@@ -3,7 +3,7 @@ import { backoffMs, type Clock, Fault, type Logger, mapConcurrent, type Random, 
 import { claimSeq } from '@tidemark/wire';
 import type { WaitingOp } from './append-round.ts';
 import type { SeqRange } from './holes.ts';
-import { type Claim, type Item, toClaim, toSeq } from './op-row.ts';
+import { type OpIdClaim, type Item, toClaim, toSeq } from './op-row.ts';
 import type { OpsTable } from './ops-table.ts';
 import type { LogState } from './timelines.ts';
 
@@ -32,7 +32,7 @@ export interface Sought {
   readonly item?: Item | null | undefined;
 }
 
-export type Finding =
+export type ClaimLookup =
   /** The op is stored at `seq`. */
   | { readonly kind: 'stored'; readonly seq: bigint }
   /** The key of its claim belongs to another op id. */
@@ -71,14 +71,18 @@ export class ClaimReader {
   }
 
   /** Reads at most 100 claims by key. Each read is strongly consistent, but together they are not a snapshot. */
-  async read(stream: string, keys: ReadonlySet<bigint>, options: SendOptions): Promise<Map<bigint, Claim | null>> {
+  async read(stream: string, keys: ReadonlySet<bigint>, options: SendOptions): Promise<Map<bigint, OpIdClaim | null>> {
     const claims = await this.#batch(stream, keys, options);
     const left = [...keys].filter((key) => !claims.has(key));
     await mapConcurrent(left, CALLS_MAX, async (key) => claims.set(key, await this.#table.claim(stream, key, options)));
     return claims;
   }
 
-  async #batch(stream: string, keys: ReadonlySet<bigint>, options: SendOptions): Promise<Map<bigint, Claim | null>> {
+  async #batch(
+    stream: string,
+    keys: ReadonlySet<bigint>,
+    options: SendOptions,
+  ): Promise<Map<bigint, OpIdClaim | null>> {
     if (keys.size < 2 || this.#clock.monotonic() < this.#deniedUntilMs) return new Map();
     const claims = await this.#table.claims(stream, keys, options);
     if (claims !== 'denied') return claims;
@@ -99,7 +103,7 @@ export async function findClaims(
   stream: string,
   sought: readonly Sought[],
   options: SendOptions,
-): Promise<Finding[]> {
+): Promise<ClaimLookup[]> {
   const unknown = sought.filter(({ item }) => item === undefined).map(({ waiting }) => waiting.claimSeq);
   const read = await claims.read(stream, new Set(unknown), options);
   return sought.map(({ waiting, item }) =>
@@ -107,7 +111,7 @@ export async function findClaims(
   );
 }
 
-function findingOf({ op }: WaitingOp, claim: Claim | null): Finding {
+function findingOf({ op }: WaitingOp, claim: OpIdClaim | null): ClaimLookup {
   if (claim === null) return { kind: 'free' };
   return claim.opId === op.opId ? { kind: 'stored', seq: claim.opSeq } : { kind: 'foreign', opId: claim.opId };
 }
@@ -121,7 +125,7 @@ export async function untilShown(
   parts: FindParts,
   stream: string,
   sought: readonly Sought[],
-  found: Finding[],
+  found: ClaimLookup[],
   options: SendOptions,
 ): Promise<void> {
   let hidden = found.flatMap((finding, at) => (finding.kind === 'stored' ? [{ at, seq: finding.seq }] : []));
@@ -154,14 +158,14 @@ async function recheck(
   parts: FindParts,
   stream: string,
   sought: readonly Sought[],
-  found: Finding[],
+  found: ClaimLookup[],
   hidden: readonly Hidden[],
   options: SendOptions,
 ): Promise<Hidden[]> {
   const again = hidden.map(({ at }) => ({ waiting: (sought[at] as Sought).waiting }));
   const findings = await findClaims(parts, stream, again, options);
   return hidden.flatMap(({ at }, i) => {
-    const finding = findings[i] as Finding;
+    const finding = findings[i] as ClaimLookup;
     found[at] = finding;
     return finding.kind === 'stored' ? [{ at, seq: finding.seq }] : [];
   });

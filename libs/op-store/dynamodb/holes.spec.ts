@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { BurnedMemory, BurnedSeqs, type SeqRange, type Group, groupsOf, type ShownOp } from './holes.ts';
+import { BurnedMemory, BurnedSeqs, type SeqRange, type HoleGroup, groupsOf, type ShownOp } from './holes.ts';
 
 const SEQS = 60n;
 const aRange = fc.tuple(fc.bigInt(1n, SEQS), fc.bigInt(0n, 9n)).map(([from, length]) => ({ from, to: from + length }));
@@ -96,7 +96,7 @@ function shownAt(...seqs: readonly number[]): ShownOp[] {
   return seqs.map((seq) => ({ seq: BigInt(seq), bytes: 100 }));
 }
 
-function groups(after: bigint, shown: readonly ShownOp[], burned = new BurnedSeqs(), longRuns = false): Group[] {
+function groups(after: bigint, shown: readonly ShownOp[], burned = new BurnedSeqs(), longRuns = false): HoleGroup[] {
   return [...groupsOf(after, shown, burned, longRuns)];
 }
 

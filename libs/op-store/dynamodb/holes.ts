@@ -129,7 +129,7 @@ export interface ShownOp {
 }
 
 /** A run of missing seqs, or a part of one. */
-export interface Hole extends SeqRange {
+export interface HoleRun extends SeqRange {
   /** Seq of the first op above it. */
   readonly above: bigint;
   /** Whether the run ends with this part. */
@@ -137,13 +137,13 @@ export interface Hole extends SeqRange {
 }
 
 /** What one TransactGetItems decides. */
-export interface Group {
+export interface HoleGroup {
   /** The lowest seq that it decides. */
   readonly from: bigint;
   /** The missing seqs that it reads. */
   readonly seqs: readonly bigint[];
   /** The holes of these seqs, or a long run that ends with them. */
-  readonly holes: readonly Hole[];
+  readonly holes: readonly HoleRun[];
   readonly witness: bigint;
   /** True if not every seq of the run is read, so that it needs one more Query. */
   readonly isLongRun: boolean;
@@ -164,7 +164,7 @@ export function* groupsOf(
   shown: readonly ShownOp[],
   burned: Pick<BurnedSeqs, 'unknown'>,
   longRuns: boolean,
-): Generator<Group> {
+): Generator<HoleGroup> {
   const witnesses = smallestFrom(shown);
   const group = new GroupBuilder();
   let next = after + 1n;
@@ -199,7 +199,7 @@ function smallestFrom(shown: readonly ShownOp[]): bigint[] {
 
 class GroupBuilder {
   #seqs: bigint[] = [];
-  #holes: Hole[] = [];
+  #holes: HoleRun[] = [];
   #witness = 0n;
 
   get isFull(): boolean {
@@ -215,7 +215,7 @@ class GroupBuilder {
     return next;
   }
 
-  *taken(): Generator<Group> {
+  *taken(): Generator<HoleGroup> {
     const from = this.#seqs[0];
     if (from === undefined) return;
     const [seqs, holes] = [this.#seqs, this.#holes];
@@ -225,7 +225,7 @@ class GroupBuilder {
 }
 
 /** A long run's witness is the op right above it, because the last seqs of the run are counted down from that op. */
-function longRun({ from, to }: SeqRange, above: bigint): Group {
+function longRun({ from, to }: SeqRange, above: bigint): HoleGroup {
   const seqs: bigint[] = [];
   for (let seq = above - LONG_RUN_TAIL; seq < above; seq++) seqs.push(seq);
   return { from, seqs, holes: [{ from, to, above, isLast: true }], witness: above, isLongRun: true };

@@ -8,7 +8,7 @@ import {
   type LogLifetime,
   NO_LIFETIME,
   type Segment,
-  type SeqRange,
+  type StreamSlice,
   type StreamLifetime,
   type TwoPhaseLifetimeStore,
   untilSaved,
@@ -124,7 +124,7 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
     return item ? stateIn<Segment>(item) : null;
   }
 
-  segmentsAbove(places: readonly Omit<SeqRange, 'through'>[]): Promise<(Segment | null)[]> {
+  segmentsAbove(places: readonly Omit<StreamSlice, 'through'>[]): Promise<(Segment | null)[]> {
     return mapConcurrent(places, CALLS_MAX, ({ stream, after }) => this.segmentAbove(stream, after));
   }
 

@@ -1,5 +1,5 @@
 import { type Logger, LruMap } from '@tidemark/kernel';
-import { type Hole, shownRange } from './holes.ts';
+import { type HoleRun, shownRange } from './holes.ts';
 import type { DynamoMetrics } from './report.ts';
 
 export interface OlderRelaysOptions {
@@ -37,7 +37,7 @@ export class OlderRelays {
   }
 
   /** Whether a page ends at this hole, above which the counter is behind the ops. */
-  endsPage(stream: string, hole: Hole): boolean {
+  endsPage(stream: string, hole: HoleRun): boolean {
     const { legacyHoles, log, metrics } = this.#options;
     if (legacyHoles === 'pass') {
       metrics.hole('legacy', Number(hole.to - hole.from + 1n));

@@ -6,7 +6,7 @@ import { isObjectText, type SequencedOp } from '../port.ts';
 /** One row of the ops table: a claim below seq 0, the counter at 0, an op above. */
 export type Item = Readonly<Record<string, AttributeValue>>;
 
-export interface Claim {
+export interface OpIdClaim {
   readonly opId: string;
   /** Where that op is stored. */
   readonly opSeq: bigint;
@@ -52,7 +52,7 @@ export function toSequencedOp(item: Item): SequencedOp {
 }
 
 /** Throws `corrupt` when the item cannot be read as a claim. */
-export function toClaim(item: Item): Claim {
+export function toClaim(item: Item): OpIdClaim {
   const row = new Row(item);
   return { opId: row.text('op_id'), opSeq: row.integer('op_seq') };
 }

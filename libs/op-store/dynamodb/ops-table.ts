@@ -8,7 +8,7 @@ import {
 } from '@aws-sdk/client-dynamodb';
 import { type DynamoClient, mapError, nameOf, paginate, type SendOptions } from '@tidemark/driver/dynamodb';
 import {
-  type Claim,
+  type OpIdClaim,
   type Counter,
   type Item,
   itemKey,
@@ -68,7 +68,7 @@ export class OpsTable {
   }
 
   /** The claim with that key. It may belong to another op id. */
-  async claim(stream: string, claimSeq: bigint, options?: SendOptions): Promise<Claim | null> {
+  async claim(stream: string, claimSeq: bigint, options?: SendOptions): Promise<OpIdClaim | null> {
     const command = new GetItemCommand({
       TableName: this.name,
       Key: itemKey(stream, claimSeq),
@@ -86,14 +86,14 @@ export class OpsTable {
     stream: string,
     claimSeqs: ReadonlySet<bigint>,
     options?: SendOptions,
-  ): Promise<Map<bigint, Claim | null> | 'denied'> {
+  ): Promise<Map<bigint, OpIdClaim | null> | 'denied'> {
     const Keys = Array.from(claimSeqs, (seq) => itemKey(stream, seq));
     const command = new BatchGetItemCommand({ RequestItems: { [this.name]: { Keys, ConsistentRead: true } } });
     const answer = await this.client
       .send(command, options)
       .catch((thrown: unknown) => (nameOf(thrown) === 'AccessDeniedException' ? null : this.#failed(thrown)));
     if (answer === null) return 'denied';
-    const claims = new Map<bigint, Claim | null>(Array.from(claimSeqs, (seq) => [seq, null]));
+    const claims = new Map<bigint, OpIdClaim | null>(Array.from(claimSeqs, (seq) => [seq, null]));
     for (const item of answer.Responses?.[this.name] ?? []) claims.set(toSeq(item), toClaim(item));
     for (const key of answer.UnprocessedKeys?.[this.name]?.Keys ?? []) claims.delete(toSeq(key));
     return claims;

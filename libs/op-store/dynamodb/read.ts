@@ -3,7 +3,7 @@ import { responseKindOf, cancellationReasons, mapError, PASSING_REASONS } from '
 import { backoffMs, Fault, type Logger, type Runtime } from '@tidemark/kernel';
 import { opTextBytes } from '@tidemark/wire';
 import { type ReadPage, seen, type SeenOp, type SequencedOp } from '../port.ts';
-import { type BurnedMemory, type Group, groupsOf, type Hole, type ShownOp, shownRange } from './holes.ts';
+import { type BurnedMemory, type HoleGroup, groupsOf, type HoleRun, type ShownOp, shownRange } from './holes.ts';
 import type { DynamoLifetime } from './lifetime.ts';
 import type { OlderRelays } from './older-relays.ts';
 import { COUNTER_SEQ, isCorrupt, type Item, itemKey, toCounter, toSeq, toSequencedOp } from './op-row.ts';
@@ -241,7 +241,7 @@ async function settledOf({ lifetime }: ReadParts, stream: string, after?: bigint
   return (await lifetime?.settled(stream, after)) ?? 0n;
 }
 
-function* take(groups: Iterator<Group>, size: number): Generator<Group> {
+function* take(groups: Iterator<HoleGroup>, size: number): Generator<HoleGroup> {
   for (let taken = 0; taken < size; taken++) {
     const { done, value } = groups.next();
     if (done === true) return;
@@ -253,8 +253,8 @@ function* take(groups: Iterator<Group>, size: number): Generator<Group> {
  * False when one of the seqs holds an op, when the snapshot is older than the witness, or when no snapshot can be read
  * now.
  */
-async function isAbsent(table: OpsTable, stream: string, group: Group): Promise<boolean> {
-  const [run] = group.holes as readonly [Hole];
+async function isAbsent(table: OpsTable, stream: string, group: HoleGroup): Promise<boolean> {
+  const [run] = group.holes as readonly [HoleRun];
   // The snapshot has only the end of a long run. The rest is read again, now that the witness was seen.
   if (group.isLongRun && (await table.keysBetween(stream, run.from, run.to)).items.length > 0) return false;
   const items = await snapshot(table, stream, [...group.seqs, group.witness], 'stream_id, seq');
@@ -293,7 +293,7 @@ function isBusy(thrown: unknown): boolean {
  * Remembers what these groups, which are all absent, prove to be burned. Returns the first seq at which the page ends,
  * or null if there is none.
  */
-async function settle(parts: ReadParts, stream: string, groups: readonly Group[]): Promise<bigint | null> {
+async function settle(parts: ReadParts, stream: string, groups: readonly HoleGroup[]): Promise<bigint | null> {
   const lowest = groups[0];
   if (lowest === undefined) return null;
   const { next, truncatedThrough } = await parts.table.counter(stream);
@@ -306,7 +306,7 @@ async function settle(parts: ReadParts, stream: string, groups: readonly Group[]
   return null;
 }
 
-function burn({ burned, metrics, log }: ReadParts, stream: string, hole: Hole): void {
+function burn({ burned, metrics, log }: ReadParts, stream: string, hole: HoleRun): void {
   // Two readers may have judged it at the same time.
   for (const { from, to } of burned.of(stream).unknown(hole)) metrics.hole('burned', Number(to - from + 1n));
   burned.add(stream, hole);

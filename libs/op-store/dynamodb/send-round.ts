@@ -10,13 +10,13 @@ import {
 import type { Random } from '@tidemark/kernel';
 import { type Round, transactItems } from './append-round.ts';
 import type { OpsTable } from './ops-table.ts';
-import { type Settled, settleRound } from './settle-round.ts';
+import { type RoundCancellation, settleRound } from './settle-round.ts';
 
 /**
  * `isCertain` is false when an earlier attempt got no answer: it may still commit the round, whatever the answer to the
  * last one was.
  */
-export type RoundResponse = (Settled | { readonly kind: 'stored' } | { readonly kind: 'unanswered' }) & {
+export type RoundResponse = (RoundCancellation | { readonly kind: 'stored' } | { readonly kind: 'unanswered' }) & {
   readonly isCertain: boolean;
 };
 

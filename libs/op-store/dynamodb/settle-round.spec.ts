@@ -1,8 +1,8 @@
 import type { CancellationReason } from '@aws-sdk/client-dynamodb';
 import fc from 'fast-check';
 import { I64_MAX } from '@tidemark/wire';
-import { type Layout, layoutOf, type Round, type WaitingOp } from './append-round.ts';
-import { type Settled, settleRound } from './settle-round.ts';
+import { type TransactionLayout, layoutOf, type Round, type WaitingOp } from './append-round.ts';
+import { type RoundCancellation, settleRound } from './settle-round.ts';
 import { aWaitingOp } from '../testing/dynamodb/store.ts';
 
 const FAILED = 'ConditionalCheckFailed';
@@ -103,7 +103,7 @@ describe('the reasons of a cancelled round', () => {
 });
 
 /** What the table of the protocol says, in its order. */
-function expected(layout: Layout, codes: readonly string[]): string {
+function expected(layout: TransactionLayout, codes: readonly string[]): string {
   const failed = (place: number | null): boolean => place !== null && codes[place] === FAILED;
   const claims = layout.claims.map((place, i) => (failed(place) ? i : -1)).filter((i) => i >= 0);
   if (codes.includes('ValidationError') || codes.every((code) => code === 'None')) return 'refused';
@@ -114,7 +114,7 @@ function expected(layout: Layout, codes: readonly string[]): string {
   return codes.includes('ThrottlingError') ? 'throttled' : 'conflict';
 }
 
-function told(step: Settled): string {
+function told(step: RoundCancellation): string {
   if (step.kind === 'claimed') {
     const from = step.counter === null ? '' : ` from ${step.counter}`;
     return `claimed ${step.claims.map(({ at }) => at).join()}${from}`;

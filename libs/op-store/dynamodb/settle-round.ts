@@ -11,7 +11,7 @@ export interface FailedClaim {
 }
 
 /** Why a round was cancelled. */
-export type Settled =
+export type RoundCancellation =
   /** Some of the ops already have a claim. `counter` is the counter's value, if its condition failed too. */
   | { readonly kind: 'claimed'; readonly claims: readonly FailedClaim[]; readonly counter: bigint | null }
   /** Another writer moved the counter to this value. */
@@ -45,7 +45,7 @@ const CONFLICT = 'TransactionConflict';
  *
  * A failed check proves nothing if the counter's condition was not evaluated.
  */
-export function settleRound(round: Round, reasons: readonly CancellationReason[]): Settled {
+export function settleRound(round: Round, reasons: readonly CancellationReason[]): RoundCancellation {
   const layout = layoutOf(round);
   const codes = reasons.map(({ Code }) => Code ?? NONE);
   if (codes.length !== layout.length || !codes.every(isKnown)) return refused(reasons);
@@ -65,7 +65,7 @@ function isKnown(code: string): boolean {
   return code === NONE || code === FAILED || code === CONFLICT || THROTTLED_REASONS.has(code);
 }
 
-function refused(reasons: readonly CancellationReason[]): Settled {
+function refused(reasons: readonly CancellationReason[]): RoundCancellation {
   const texts = reasons.map(({ Code = NONE, Message }) => (Message === undefined ? Code : `${Code}: ${Message}`));
   return { kind: 'refused', reasons: texts.filter((one) => one !== NONE).join('; ') || 'no reason was given' };
 }

@@ -1,11 +1,11 @@
 import { aWaitingOp } from '../testing/dynamodb/store.ts';
-import { Pauses, StreamEnd, StreamEnds } from './stream-end.ts';
+import { Pauses, CachedStreamEnd, StreamEnds } from './stream-end.ts';
 
 const two = [aWaitingOp('a'), aWaitingOp('b')];
 
 describe('what a process knows of the end of a stream', () => {
   it('RLY-7b: the newest op is looked for once, and again only below what was seen', () => {
-    const end = new StreamEnd();
+    const end = new CachedStreamEnd();
     expect([end.counter, end.needsTop(0n), end.needsTop(100n)]).toEqual([null, true, true]);
     expect(end.plan(4n, 9n)).toEqual({ counter: 4n, base: 9n, flip: null });
     expect([8n, 9n, 10n].map((counter) => end.needsTop(counter))).toEqual([true, false, false]);
@@ -14,14 +14,14 @@ describe('what a process knows of the end of a stream', () => {
   });
 
   it('RLY-7: what a round stored is where the next one begins', () => {
-    const end = new StreamEnd();
+    const end = new CachedStreamEnd();
     end.stored({ base: end.plan(4n, 4n).base, ops: two });
     expect([end.counter, end.needsTop(6n), end.needsTop(5n)]).toEqual([6n, false, true]);
   });
 
   it('RLY-7b: what was only planned is kept, whatever becomes of the round', () => {
-    for (const become of [(end: StreamEnd) => end.forget(), (end: StreamEnd) => end.moved(0n)]) {
-      const end = new StreamEnd();
+    for (const become of [(end: CachedStreamEnd) => end.forget(), (end: CachedStreamEnd) => end.moved(0n)]) {
+      const end = new CachedStreamEnd();
       end.plan(0n, 2n);
       become(end);
       expect(end.needsTop(0n)).toBe(true);
@@ -29,7 +29,7 @@ describe('what a process knows of the end of a stream', () => {
   });
 
   it('RLY-7: an occupied seq keeps the counter, and has the newest op looked for', () => {
-    const end = new StreamEnd();
+    const end = new CachedStreamEnd();
     end.plan(4n, 4n);
     end.taken(4n);
     expect([end.counter, end.needsTop(4n)]).toEqual([4n, true]);
@@ -37,7 +37,7 @@ describe('what a process knows of the end of a stream', () => {
   });
 
   it('RLY-7: a gap turns the check around, and back, for its seq alone', () => {
-    const end = new StreamEnd();
+    const end = new CachedStreamEnd();
     const flip = () => end.plan(9n, 9n).flip;
     end.gap(9n);
     expect(flip()).toBe(9n);
@@ -49,12 +49,12 @@ describe('what a process knows of the end of a stream', () => {
   });
 
   it.each([
-    ['stored', (end: StreamEnd) => end.stored({ base: 9n, ops: two })],
-    ['lost', (end: StreamEnd) => end.moved(11n)],
-    ['taken', (end: StreamEnd) => end.taken(9n)],
-    ['a conflict, a throttle, or without an answer', (end: StreamEnd) => end.forget()],
+    ['stored', (end: CachedStreamEnd) => end.stored({ base: 9n, ops: two })],
+    ['lost', (end: CachedStreamEnd) => end.moved(11n)],
+    ['taken', (end: CachedStreamEnd) => end.taken(9n)],
+    ['a conflict, a throttle, or without an answer', (end: CachedStreamEnd) => end.forget()],
   ])('RLY-7: the proof of a gap ends with a round that is %s', (_, become) => {
-    const end = new StreamEnd();
+    const end = new CachedStreamEnd();
     end.plan(9n, 9n);
     end.gap(9n);
     become(end);
@@ -62,7 +62,7 @@ describe('what a process knows of the end of a stream', () => {
   });
 
   it('RLY-7: a conflict, a throttle or a missing answer has the counter read again', () => {
-    const end = new StreamEnd();
+    const end = new CachedStreamEnd();
     end.plan(9n, 9n);
     end.forget();
     expect(end.counter).toBeNull();

@@ -1,9 +1,9 @@
 import { highest, LruMap } from '@tidemark/kernel';
-import type { Position, Round } from './append-round.ts';
+import type { RoundStart, Round } from './append-round.ts';
 
 /** Lets one append of a stream run at a time in this process, with what the process knows of the stream's end. */
 export class StreamEnds {
-  readonly #ends: LruMap<string, StreamEnd>;
+  readonly #ends: LruMap<string, CachedStreamEnd>;
   /** The appends that wait, for each stream with a running append. */
   readonly #waiting = new Map<string, (() => void)[]>();
 
@@ -19,11 +19,11 @@ export class StreamEnds {
   async inTurn<T>(
     stream: string,
     unwanted: AbortSignal | undefined,
-    append: (end: StreamEnd) => Promise<T>,
+    append: (end: CachedStreamEnd) => Promise<T>,
   ): Promise<T | null> {
     if (!(await this.#turn(stream, unwanted))) return null;
     try {
-      return await append(this.#ends.getOrInsert(stream, () => new StreamEnd()));
+      return await append(this.#ends.getOrInsert(stream, () => new CachedStreamEnd()));
     } finally {
       const next = this.#waiting.get(stream)?.shift();
       if (next === undefined) this.#waiting.delete(stream);
@@ -60,7 +60,7 @@ export class StreamEnds {
  * The highest seq that was ever seen or planned is kept, however a round ends. A counter below it was lost or restored:
  * its next seqs may be occupied, or readers may have passed them already. The newest op is then looked up again.
  */
-export class StreamEnd {
+export class CachedStreamEnd {
   readonly pauses = new Pauses();
   /** The last op of this stream was stored before: the next append is most likely part of the same repeated push. */
   isRepeated = false;
@@ -88,7 +88,7 @@ export class StreamEnd {
   }
 
   /** The position for the next round. `top`: seq of the newest op, if it was needed. */
-  plan(counter: bigint, top: bigint | null): Position {
+  plan(counter: bigint, top: bigint | null): RoundStart {
     const base = top === null ? counter : highest(counter, top);
     this.#counter = counter;
     this.#isFloored ||= top !== null;

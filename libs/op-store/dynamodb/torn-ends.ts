@@ -8,7 +8,7 @@ import {
   untilSaved,
 } from '../lifetime.ts';
 import { Items } from './items.ts';
-import { type Claim, claimItem, toSeq } from './op-row.ts';
+import { type OpIdClaim, claimItem, toSeq } from './op-row.ts';
 import type { OpsTable, QueriedPage } from './ops-table.ts';
 
 /** More than a stream takes in a second. */
@@ -143,9 +143,9 @@ export class TornEnds {
     return end;
   }
 
-  async #write(stream: string, claims: readonly Claim[]): Promise<void> {
+  async #write(stream: string, claims: readonly OpIdClaim[]): Promise<void> {
     const table = new Items(this.#table.client, this.#table.name);
-    const itemOf = (claim: Claim) => claimItem(stream, claim.opId, claim.opSeq);
+    const itemOf = (claim: OpIdClaim) => claimItem(stream, claim.opId, claim.opSeq);
     try {
       await mapConcurrent(claims.map(itemOf), CALLS_MAX, (item) =>
         table.put(item, {
@@ -165,9 +165,9 @@ export class TornEnds {
    * Ops that the backup tore out, and that a later cut has archived. Readers get them, so they need their claims.
    * `stored` descends.
    */
-  async #onlyInArchive(stream: string, after: bigint, floor: bigint, stored: readonly bigint[]): Promise<Claim[]> {
+  async #onlyInArchive(stream: string, after: bigint, floor: bigint, stored: readonly bigint[]): Promise<OpIdClaim[]> {
     const has = new Set(stored);
-    const found: Claim[] = [];
+    const found: OpIdClaim[] = [];
     for (let at = after; at < floor;) {
       // They are close below a stored op. Without this a lost counter would have the whole archive read.
       at = highest(at, (stored.findLast((seq) => seq > at) ?? floor) - BigInt(END_OPS));

@@ -4,7 +4,7 @@ import { Fault } from '@tidemark/kernel';
 import { ManualTime } from '@tidemark/kernel/testing';
 import Database from 'better-sqlite3';
 import { anOp, readAll, someOps } from '../testing/index.ts';
-import type { Batch, Command, Outcome, Writer, Written } from './commands.ts';
+import type { CommandBatch, WriteCommand, CommandOutcome, Writer, CommandBatchResult } from './commands.ts';
 import { LogWriteBatcher, ThreadWriter } from './connection.ts';
 import type { SqliteStores } from './index.ts';
 import { Scratch } from '../testing/sqlite/scratch.ts';
@@ -16,11 +16,14 @@ describe('writes that wait together', () => {
   /** A writer whose answers the test triggers. */
   class HeldWriter implements Writer {
     readonly failed = new Promise<never>(() => {});
-    readonly batches: Batch[] = [];
-    readonly #unanswered: { readonly batch: Batch; readonly answer: PromiseWithResolvers<Written> }[] = [];
+    readonly batches: CommandBatch[] = [];
+    readonly #unanswered: {
+      readonly batch: CommandBatch;
+      readonly answer: PromiseWithResolvers<CommandBatchResult>;
+    }[] = [];
 
-    write(batch: Batch): Promise<Written> {
-      const answer = Promise.withResolvers<Written>();
+    write(batch: CommandBatch): Promise<CommandBatchResult> {
+      const answer = Promise.withResolvers<CommandBatchResult>();
       this.batches.push(batch);
       this.#unanswered.push({ batch, answer });
       return answer.promise;
@@ -29,7 +32,7 @@ describe('writes that wait together', () => {
     async close(): Promise<void> {}
 
     /** Finishes the oldest batch. */
-    answer(fatal: Written['fatal'] = null, outcomeOf = answeredByPrefix): void {
+    answer(fatal: CommandBatchResult['fatal'] = null, outcomeOf = answeredByPrefix): void {
       const { batch, answer } = this.#unanswered.shift()!;
       answer.resolve({ outcomes: batch.commands.map(outcomeOf), fatal });
     }
@@ -39,8 +42,8 @@ describe('writes that wait together', () => {
     }
   }
 
-  const claim = (prefix: string): Command => ({ kind: 'claim', stream: 's', prefix, replicaUuid: prefix });
-  const answeredByPrefix = (command: Command): Outcome => ({
+  const claim = (prefix: string): WriteCommand => ({ kind: 'claim', stream: 's', prefix, replicaUuid: prefix });
+  const answeredByPrefix = (command: WriteCommand): CommandOutcome => ({
     kind: 'done',
     answer: command.kind === 'claim' ? command.prefix : null,
   });

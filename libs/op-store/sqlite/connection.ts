@@ -11,21 +11,21 @@ import { type Clock, Fault, type Sleeper } from '@tidemark/kernel';
 import {
   type CommandResult,
   type ResultOf,
-  type Batch,
-  type Command,
+  type CommandBatch,
+  type WriteCommand,
   countThatFit,
   fitsBeside,
-  type Outcome,
+  type CommandOutcome,
   sumOf,
   toFault,
   type Weight,
   type Writer,
   type WriterSettings,
-  type Written,
+  type CommandBatchResult,
 } from './commands.ts';
 import { SCHEMA } from './schema.ts';
 
-export interface SqliteOptions {
+export interface SqliteLogOptions {
   /**
    * The file, which is created with its folder if it is missing. Any number of processes of one host may share it
    * (RLY-18), relays of other programs too.
@@ -42,7 +42,7 @@ export interface SqliteOptions {
   readonly readsOnly?: boolean;
 }
 
-type ConnectionOptions = SqliteOptions & { readonly busyTimeoutMs: number };
+type ConnectionOptions = SqliteLogOptions & { readonly busyTimeoutMs: number };
 
 /**
  * SQLite itself waits this long for a lock, blocking the whole process. Longer waits are spent asleep between attempts.
@@ -96,7 +96,7 @@ export class SqliteConnection {
   }
 
   /** The write is on disk when this resolves, together with other writes that waited. */
-  async write<C extends Command>(command: C, weight = ONE_ROW): Promise<ResultOf[C['kind']]> {
+  async write<C extends WriteCommand>(command: C, weight = ONE_ROW): Promise<ResultOf[C['kind']]> {
     const answer = await this.#writes.run(command, weight);
     if (command.kind === 'append' && this.#closing === undefined) await this.#checkpoints.after(weight.rows);
     return answer;
@@ -143,7 +143,7 @@ export interface LogWriteBatcherOptions {
 }
 
 interface Waiting {
-  readonly command: Command;
+  readonly command: WriteCommand;
   readonly weight: Weight;
   readonly resolve: (answer: CommandResult) => void;
   readonly reject: (failure: unknown) => void;
@@ -165,7 +165,7 @@ export class LogWriteBatcher {
   /** Calls that the writer has not been sent. */
   readonly #waiting: Waiting[] = [];
   /** Batches that the writer has not answered. */
-  readonly #sent = new Set<Batch>();
+  readonly #sent = new Set<CommandBatch>();
   #isInTurn = false;
   /** The writer takes no more until it has answered something. */
   #isFull = false;
@@ -182,7 +182,7 @@ export class LogWriteBatcher {
     this.failed.catch(() => {});
   }
 
-  run<C extends Command>(command: C, weight: Weight): Promise<ResultOf[C['kind']]> {
+  run<C extends WriteCommand>(command: C, weight: Weight): Promise<ResultOf[C['kind']]> {
     if (this.#isClosed) return Promise.reject(new Fault('unavailable', `${this.#options.file} is closed`));
     return new Promise((resolve, reject) => {
       this.#waiting.push({ command, weight, resolve: resolve as (answer: CommandResult) => void, reject });
@@ -220,11 +220,11 @@ export class LogWriteBatcher {
     }
   }
 
-  async #write(batch: Batch, calls: readonly Waiting[]): Promise<void> {
+  async #write(batch: CommandBatch, calls: readonly Waiting[]): Promise<void> {
     try {
       const { outcomes, fatal } = await this.#options.writer.write(batch);
       if (fatal !== null) this.#fail(toFault(fatal));
-      calls.forEach((call, at) => settle(call, outcomes[at] as Outcome));
+      calls.forEach((call, at) => settle(call, outcomes[at] as CommandOutcome));
     } catch (failure) {
       for (const { reject } of calls) reject(failure);
     }
@@ -241,13 +241,13 @@ export class LogWriteBatcher {
   }
 }
 
-function settle({ resolve, reject }: Waiting, outcome: Outcome): void {
+function settle({ resolve, reject }: Waiting, outcome: CommandOutcome): void {
   if (outcome.kind === 'done') resolve(outcome.answer);
   else reject(toFault(outcome.fault));
 }
 
 interface Sent {
-  readonly resolve: (written: Written) => void;
+  readonly resolve: (written: CommandBatchResult) => void;
   readonly reject: (fault: Fault) => void;
 }
 
@@ -271,7 +271,7 @@ export class ThreadWriter implements Writer {
     this.#fail = reject;
   }
 
-  write(batch: Batch): Promise<Written> {
+  write(batch: CommandBatch): Promise<CommandBatchResult> {
     if (this.#ended !== undefined) return Promise.reject(this.#ended);
     this.#thread ??= this.#start();
     this.#thread.ref();
@@ -293,7 +293,7 @@ export class ThreadWriter implements Writer {
     // The thread does not get this process's own options, because some, such as --eval, apply only to its entry.
     const options = { name: 'op log writer', workerData: this.#settings, execArgv: [] };
     const thread = new Worker(new URL('./writer-thread.ts', import.meta.url), options);
-    thread.on('message', (answers: readonly Written[]) => {
+    thread.on('message', (answers: readonly CommandBatchResult[]) => {
       for (const written of answers) this.#sent.shift()?.resolve(written);
       if (this.#sent.length === 0) thread.unref();
     });

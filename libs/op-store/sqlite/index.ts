@@ -4,7 +4,7 @@ import type { IndexedOpStore } from '../port.ts';
 import type { WriterStores } from '../stores.ts';
 import { append, appendIf } from './append.ts';
 import { prepareChanges } from './changes.ts';
-import { SqliteConnection, type SqliteOptions } from './connection.ts';
+import { SqliteConnection, type SqliteLogOptions } from './connection.ts';
 import { sqliteConsumers } from './consumers.ts';
 import { sqliteLifetime } from './lifetime.ts';
 import { Pacer } from './pacer.ts';
@@ -17,7 +17,7 @@ import { erase, prepareDescribe, prepareEnds, prepareHead, prepareList } from '.
 import { sqliteTransfer } from './transfer.ts';
 
 export { type LogAndQueue, removeStamps, stampProblem, writeStamp } from './backup-stamp.ts';
-export type { SqliteOptions } from './connection.ts';
+export type { SqliteLogOptions } from './connection.ts';
 export { markAsCopy } from './lifetime.ts';
 export { startPacking } from './schema.ts';
 
@@ -42,7 +42,7 @@ export interface SqliteStores extends WriterStores {
  * WAL with synchronous=FULL: an answered write is on disk (RLY-6). Writes that wait together are one transaction and
  * one fsync. It takes the write lock when it begins, so seqs are taken where they are stored (RLY-4).
  */
-export async function connectSqlite(options: SqliteOptions): Promise<SqliteStores> {
+export async function connectSqlite(options: SqliteLogOptions): Promise<SqliteStores> {
   return storesOn(await SqliteConnection.open({ busyTimeoutMs: 5000, ...options }), options.clock);
 }
 

@@ -1,9 +1,9 @@
 import type { Handle } from '@tidemark/driver/sqlite';
 import type { Clock } from '@tidemark/kernel';
-import type { Pace, SeqRange, TransactionalLifetimeStore } from '../lifetime.ts';
+import type { CutPace, StreamSlice, TransactionalLifetimeStore } from '../lifetime.ts';
 import { type Sql, sql, type SqlDatabase, SqlLifetimeStore } from '../sql-lifetime.ts';
 import { REMEMBER_ROWID } from './changes.ts';
-import type { Statements } from './commands.ts';
+import type { RunStatements } from './commands.ts';
 import type { SqliteConnection } from './connection.ts';
 import type { Pacer } from './pacer.ts';
 import { sqlitePacks, TRIM_PACK, trimPack } from './packs.ts';
@@ -75,7 +75,7 @@ export function sqliteLifetime(connection: SqliteConnection, clock: Clock, pacer
   const newest = sql`SELECT coalesce(max(rowid), 0) FROM stream_ops`;
   const cell = async (statement: Sql) => (await database.read(statement))[0]![0] as bigint;
   return Object.assign(new SqlLifetimeStore(database, clock), {
-    async pace(step: keyof typeof STEP_OPS_MIN, from?: Omit<SeqRange, 'through'>): Promise<Pace> {
+    async pace(step: keyof typeof STEP_OPS_MIN, from?: Omit<StreamSlice, 'through'>): Promise<CutPace> {
       const paced = pacer.step(await cell(newest));
       const ops = Math.max(paced.ops, STEP_OPS_MIN[step]);
       const inRows =
@@ -111,7 +111,7 @@ export function baseOf(log: Fitted): bigint {
 }
 
 /** The writer calls the result in its transaction. */
-export function prepareStatements(handle: Handle): (command: Statements) => boolean {
+export function prepareStatements(handle: Handle): (command: RunStatements) => boolean {
   const using = inAnyFormat(handle, (log) => log);
   return ({ statements }) => {
     let changes = 0;

@@ -1,5 +1,5 @@
 import type { Clock } from '@tidemark/kernel';
-import type { Pace } from '../lifetime.ts';
+import type { CutPace } from '../lifetime.ts';
 
 const STEP_OPS_MAX = 1000;
 /** A cut reads each op twice and then removes it, and has to be faster than appends. */
@@ -29,7 +29,7 @@ export class Pacer {
   }
 
   /** Returns the size of a step for the newest rowid: small beside few appends, and large beside many or none. */
-  step(rowid: bigint): Omit<Pace, 'packedOps'> {
+  step(rowid: bigint): Omit<CutPace, 'packedOps'> {
     const nowMs = this.#clock.monotonic();
     // An erasure may lower the rowid.
     const appended = Math.max(Number(rowid - (this.#last?.rowid ?? rowid)), 0);

@@ -5,10 +5,10 @@
  */
 import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { Fault } from '@tidemark/kernel';
-import { type Cell, OP_COLUMNS, type OpRow, textUnits } from '../op-columns.ts';
+import { type ColumnValue, OP_COLUMNS, type OpRow, textUnits } from '../op-columns.ts';
 
 /** The cells of one op, in the order of OP_COLUMNS. */
-export type OpCells = readonly Cell[];
+export type OpCells = readonly ColumnValue[];
 export type PackCells = [ops: bigint, bytes: bigint, pack: Buffer | null];
 
 /** Which ops share a row. The counts include the row's own op, and a null domain stands for all. */
@@ -53,7 +53,7 @@ export function* runsOf(ops: readonly OpCells[], { opsMin, opsMax, domain }: Pac
   }
 }
 
-function isPackable(cell: Cell): boolean {
+function isPackable(cell: ColumnValue): boolean {
   if (typeof cell !== 'string') return cell !== null;
   return !cell.includes(CELL_END) && !cell.includes(RECORD_END) && cell.isWellFormed();
 }

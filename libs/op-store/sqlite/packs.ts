@@ -1,5 +1,5 @@
 /** What retention, erasure, verification and moves need to know of packs. */
-import { type Cell, TEXT_BYTES } from '../op-columns.ts';
+import { type ColumnValue, TEXT_BYTES } from '../op-columns.ts';
 import type { SeenOp } from '../port.ts';
 import { sql, type SqlPacks } from '../sql-lifetime.ts';
 import type { SqliteConnection } from './connection.ts';
@@ -67,7 +67,7 @@ export function trimPack({ cached }: Fitted, stream: string, through: bigint): v
   if (row === undefined) return;
   const [seq, ...pack] = row as [bigint, ...PackCells];
   const rowAt = unpack(seq, pack) ?? damagedPack(stream, seq - pack[0], seq);
-  const kept: Cell[][] = [];
+  const kept: ColumnValue[][] = [];
   for (let at = through + 1n; at < seq; at++) kept.push(rowAt(at).slice(1));
   const update = cached(
     'UPDATE stream_ops SET (pack_ops, pack_bytes, pack) = (?, ?, ?) WHERE stream_id = ? AND seq = ?',

@@ -8,7 +8,7 @@ import {
   type PresentMachine,
   registration,
 } from '../port.ts';
-import type { Announce, Claim } from './commands.ts';
+import type { Announce, ClaimPrefix } from './commands.ts';
 import type { SqliteConnection } from './connection.ts';
 
 const OWNED = 'SELECT prefix FROM prefix_claims WHERE stream_id = ? AND replica_uuid = ?';
@@ -46,7 +46,7 @@ export function sqlitePrefixRegistry(
 }
 
 /** The writer calls this in its transaction. A replica keeps the prefix that it has. */
-export function prepareClaim(handle: Handle): (claim: Claim) => string | null {
+export function prepareClaim(handle: Handle): (claim: ClaimPrefix) => string | null {
   const owned = handle.prepare<[string, string], string>(OWNED).pluck();
   const owner = handle.prepare<[string, string]>(OWNER);
   const claim = handle.prepare('INSERT INTO prefix_claims (stream_id, prefix, replica_uuid) VALUES (?, ?, ?)');

@@ -3,16 +3,16 @@
  * is answered by itself. It ends when it receives null.
  */
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
-import { type Batch, countThatFit, type WriterSettings, type Written } from './commands.ts';
+import { type CommandBatch, countThatFit, type WriterSettings, type CommandBatchResult } from './commands.ts';
 import { LogWriter, openToWrite } from './log-writer.ts';
 
 const port = parentPort as MessagePort;
 const settings = workerData as WriterSettings;
 const writer = new LogWriter(settings, () => openToWrite(settings.file));
-const waiting: Batch[] = [];
+const waiting: CommandBatch[] = [];
 let closing = false;
 
-port.on('message', (first: Batch | null) => {
+port.on('message', (first: CommandBatch | null) => {
   keep(first);
   while (waiting.length > 0) {
     for (let more = receiveMessageOnPort(port); more !== undefined; more = receiveMessageOnPort(port))
@@ -24,13 +24,13 @@ port.on('message', (first: Batch | null) => {
   port.close();
 });
 
-function keep(sent: Batch | null): void {
+function keep(sent: CommandBatch | null): void {
   if (sent === null) closing = true;
   else waiting.push(sent);
 }
 
 /** Writes all batches in one transaction, and returns the result of each. */
-function write(batches: readonly Batch[]): Written[] {
+function write(batches: readonly CommandBatch[]): CommandBatchResult[] {
   const commands = batches.flatMap((batch) => batch.commands);
   const { outcomes, fatal } = writer.write(commands, batches[0]?.first);
   let end = 0;

@@ -3,7 +3,7 @@ import { highest, lowest } from '@tidemark/kernel';
 import { type Consumer, type Gap, leaseEndMs, unerasedBatches } from '@tidemark/op-store';
 import type { ConsumerStatus } from '@tidemark/wire/responses';
 
-export interface StreamFacts {
+export interface ConsumedStreamFacts {
   readonly head: bigint;
   /** The head at the last erasure. */
   readonly erasedThrough: bigint;
@@ -13,7 +13,7 @@ export interface StreamFacts {
 
 export function statusOf(
   consumer: Consumer,
-  facts: StreamFacts,
+  facts: ConsumedStreamFacts,
   relays: ReadonlyMap<string, number>,
   nowMs: number,
 ): ConsumerStatus {
@@ -40,7 +40,7 @@ export function statusOf(
 
 const timeOf = (ms: number): string => new Date(ms).toISOString();
 
-function lagOf(cursor: bigint, { head, erasedThrough, jumps }: StreamFacts): bigint {
+function lagOf(cursor: bigint, { head, erasedThrough, jumps }: ConsumedStreamFacts): bigint {
   const done = highest(cursor, erasedThrough);
   const waiting = (from: bigint, to: bigint): bigint => highest(0n, lowest(to, head) - highest(from - 1n, done));
   return jumps.reduce((lag, [from, to]) => lag - waiting(from, to), waiting(1n, head));

@@ -33,7 +33,7 @@ export interface RouterOptions {
 }
 
 /** Why a table cannot be split now. Everybody may read a warning, so only the log names the stream. */
-export interface Obstacle {
+export interface SplitObstacle {
   readonly stream: string;
   readonly reason: string;
 }
@@ -118,7 +118,7 @@ export class Router {
   }
 
   /** Only meaningful if the table still has no layout afterwards. */
-  async obstacleTo(table: string, partitions: number): Promise<Obstacle | null> {
+  async obstacleTo(table: string, partitions: number): Promise<SplitObstacle | null> {
     const { opStore } = this.#options;
     if (await opStore.awaitsRecovery()) return { stream: table, reason: UNRECOVERED };
     const ends = await opStore.ends([layoutName(table), ...partitionNames(table, partitions)]);
@@ -132,7 +132,7 @@ export class Router {
     return null;
   }
 
-  noteRefusal(table: string, { stream, reason }: Obstacle): void {
+  noteRefusal(table: string, { stream, reason }: SplitObstacle): void {
     this.#warn(table, stream, `a table is not split, and its new events wait in their queues, because ${reason}`);
   }
 

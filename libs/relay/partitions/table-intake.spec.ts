@@ -4,7 +4,7 @@ import { Fault } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { MemoryConsumerStore, MemoryOpStore, readAll, someOps, writeLayout } from '@tidemark/op-store/testing';
 import { encodeEvent, encodeMarker, idempotencyKey, partitionNames, partitionOfKey } from '@tidemark/wire';
-import { DeadLetters } from '../dead-letters.ts';
+import { DeadLetterService } from '../dead-letters.ts';
 import { Intake } from '../intake.ts';
 import { routedLog, routerOf } from '../testing/router.ts';
 
@@ -19,7 +19,7 @@ class World {
   readonly consumers = new MemoryConsumerStore();
   readonly routed = routedLog(this.log);
   readonly router = routerOf(this.log, { opStore: this.routed, consumers: this.consumers, clock: this.time });
-  readonly letters = new DeadLetters(this.broker, this.log, this.router);
+  readonly letters = new DeadLetterService(this.broker, this.log, this.router);
   readonly stop = new AbortController();
 
   start(owner = 'relay', signal = this.stop.signal): Intake {

@@ -1,4 +1,4 @@
-import type { Broker, Consumer, Delivery, Topic } from '@tidemark/broker';
+import type { Broker, QueueConsumer, Delivery, Topic } from '@tidemark/broker';
 import { type BackoffShape, type Clock, asFault, backoffMs } from '@tidemark/kernel';
 import type { AppendOutcome } from '@tidemark/op-store';
 import { tableOfRejects } from '@tidemark/tables';
@@ -35,12 +35,12 @@ const IN_OLD_STREAM = 0n;
 export class TableIntake {
   readonly #topic: Topic;
   readonly #table: string;
-  readonly #consumer: Pick<Consumer, 'deadLetter' | 'nak'>;
+  readonly #consumer: Pick<QueueConsumer, 'deadLetter' | 'nak'>;
   readonly #options: TableIntakeOptions;
   readonly #streams = new Map<string, StreamIntake>();
   #askAtMs = -Infinity;
 
-  constructor(topic: Topic, consumer: Pick<Consumer, 'deadLetter' | 'nak'>, options: TableIntakeOptions) {
+  constructor(topic: Topic, consumer: Pick<QueueConsumer, 'deadLetter' | 'nak'>, options: TableIntakeOptions) {
     this.#topic = topic;
     this.#table = tableStreamOf(topic);
     this.#consumer = consumer;

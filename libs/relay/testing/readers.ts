@@ -6,7 +6,7 @@ import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { Layouts } from '@tidemark/op-store';
 import { MemoryOpLog, MemoryOpStore, anOp } from '@tidemark/op-store/testing';
 import { CursorWatch } from '../cursor-watch.ts';
-import { type Page, PullService } from '../pull.ts';
+import { type RelayPage, PullService } from '../pull.ts';
 import { Wakeups, wakingAppends } from '../wakeups.ts';
 
 export const POLL_MS = 200;
@@ -131,7 +131,7 @@ export const never = new AbortController().signal;
 export const poll = ({ pulls }: Relay, since: bigint, waitMs: number, gone = never, stream = 's') =>
   watched(pulls.pull(stream, since, 500, waitMs, gone));
 
-export const textIn = (seen: { value: unknown }): string => String((seen.value as { page: Page }).page.bytes);
+export const textIn = (seen: { value: unknown }): string => String((seen.value as { page: RelayPage }).page.bytes);
 export const idsIn = (seen: { value: unknown }): string[] => idsOf(textIn(seen));
 
 export interface SpecEvent {

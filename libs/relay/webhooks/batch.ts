@@ -4,7 +4,7 @@ import { Fault } from '@tidemark/kernel';
 import type { OpStore, SequencedOp } from '@tidemark/op-store';
 import { encodeOp, quoteJson } from '@tidemark/wire';
 import { signRequest } from '@tidemark/wire/vendors';
-import { type Content, type Payload, payloadOf, type ReadyContent } from './payload.ts';
+import { type WebhookContent, type Payload, payloadOf, type ReadyContent } from './payload.ts';
 import { isShopifyEvent, respell } from './vendor.ts';
 
 /** The seqs above `after`, up to `last`. */
@@ -13,13 +13,13 @@ export interface Range {
   readonly last: bigint;
 }
 
-export interface Page extends Range {
+export interface WebhookPage extends Range {
   readonly ops: readonly SequencedOp[];
 }
 
-export interface Batch extends Range {
+export interface WebhookBatch extends Range {
   readonly ops: number;
-  readonly content: Content;
+  readonly content: WebhookContent;
 }
 
 export interface BatchLimits {
@@ -36,7 +36,12 @@ export const BATCH_OPS_MAX = 1000;
 export const AHEAD_MS = 1000;
 
 /** The ops that follow a seq. If there are none yet, it ends where it begins. Throws the faults of the log. */
-export async function readPage(log: BatchLog, stream: string, after: bigint, limits: BatchLimits): Promise<Page> {
+export async function readPage(
+  log: BatchLog,
+  stream: string,
+  after: bigint,
+  limits: BatchLimits,
+): Promise<WebhookPage> {
   const { ops, next } = await log.read(stream, after, limits.ops, limits.bytes);
   return { after, last: next, ops };
 }
@@ -63,11 +68,16 @@ export async function readRange(log: BatchLog, stream: string, range: Range): Pr
 /** Makes a batch of as many ops of the page as the limits allow. */
 export function batchOf(
   { stream, payload }: { readonly stream: string; readonly payload?: Payload | undefined },
-  { after, last, ops }: Page,
+  { after, last, ops }: WebhookPage,
   limits: BatchLimits = { ops: Infinity, bytes: Infinity },
-): Batch {
+): WebhookBatch {
   const endOf = (count: number): bigint => (count < ops.length ? ops[count - 1]!.seq : last);
-  const ofFirst = (count: number, content: Content): Batch => ({ after, last: endOf(count), ops: count, content });
+  const ofFirst = (count: number, content: WebhookContent): WebhookBatch => ({
+    after,
+    last: endOf(count),
+    ops: count,
+    content,
+  });
   const allowed = ops.slice(0, limits.ops);
   if (payload && allowed.length === 1) return ofFirst(1, payloadOf(allowed[0]!, payload));
   if (payload && allowed.length > 1)

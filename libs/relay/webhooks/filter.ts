@@ -3,7 +3,7 @@ import type { Clock } from '@tidemark/kernel';
 import type { FilterState, SequencedOp } from '@tidemark/op-store';
 import { placeOf, recordMeets, storedJson, valuesInRecord, type Where } from '@tidemark/views';
 import type { JsonValue } from '@tidemark/wire';
-import { AHEAD_MS, BATCH_OPS_MAX, type BatchLog, type Page, type Range } from './batch.ts';
+import { AHEAD_MS, BATCH_OPS_MAX, type BatchLog, type WebhookPage, type Range } from './batch.ts';
 
 /** `before` is the seq of the op before the match. */
 type Match = SequencedOp & { readonly before: bigint };
@@ -14,7 +14,7 @@ interface Scanned extends Range {
 }
 
 /** Finds the ops that meet the `where` of one webhook, and notices a field that no event has. */
-export class Filter {
+export class WebhookFilter {
   readonly #parts: { readonly opStore: BatchLog; readonly clock: Clock };
   readonly #where: Where;
   readonly #digest: string;
@@ -50,7 +50,7 @@ export class Filter {
    * Returns the next matches, in a range from the first to the last. It reads at most one page of the log, so
    * there may be none yet: the next call continues where this one ended.
    */
-  async next(stream: string, after: bigint, bytesMax: number): Promise<Page> {
+  async next(stream: string, after: bigint, bytesMax: number): Promise<WebhookPage> {
     const cached = this.#scanned;
     const known = cached !== null && cached.after <= after && after <= cached.last ? cached : null;
     let matches = known?.matches.filter(({ seq }) => seq > after) ?? [];

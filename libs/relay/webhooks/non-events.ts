@@ -2,7 +2,7 @@
 import { asFault } from '@tidemark/kernel';
 import type { SequencedOp } from '@tidemark/op-store';
 import { type Op, isEventOf, parseStreamName, withoutPartition } from '@tidemark/wire';
-import { BATCH_OPS_MAX, type Batch, type BatchLog, readRange } from './batch.ts';
+import { BATCH_OPS_MAX, type WebhookBatch, type BatchLog, readRange } from './batch.ts';
 import { type Payload, payloadOf } from './payload.ts';
 
 const tableOf = (stream: string): string | undefined => parseStreamName(withoutPartition(stream))?.table;
@@ -38,7 +38,7 @@ export class StrayOps {
   }
 
   /** True if the batch is one op of a table that lacks the fields and is no event. Throws the faults of the log. */
-  async isStray(batch: Batch, bytesMax: number): Promise<boolean> {
+  async isStray(batch: WebhookBatch, bytesMax: number): Promise<boolean> {
     if (batch.ops !== 1 || batch.content.kind !== 'unfit') return false;
     if (tableOf(this.#stream) === undefined) return false;
     if (this.#hasEvent(await readRange(this.#log, this.#stream, batch))) return false;

@@ -1,15 +1,15 @@
 /** The request of a webhook that sends single events. Pure. */
 import type { SequencedOp } from '@tidemark/op-store';
 import { storedJson } from '@tidemark/views';
-import { type Field, findIn, JsonNumber, jsonSpan, type JsonValue } from '@tidemark/wire';
+import { type RecordField, findIn, JsonNumber, jsonSpan, type JsonValue } from '@tidemark/wire';
 import type { SignedFormat } from '@tidemark/wire/vendors';
 import { type Vendor, vendorHeaders } from './vendor.ts';
 
 export interface Payload {
   /** The part of the record that is the body. An empty path is the whole record. */
-  readonly field: Field;
+  readonly field: RecordField;
   /** The fields that are sent as headers, by the name of the header. */
-  readonly headers: Readonly<Record<string, Field>>;
+  readonly headers: Readonly<Record<string, RecordField>>;
   /** Set if events are sent as this vendor would send them. */
   readonly vendor?: Vendor | undefined;
 }
@@ -23,7 +23,7 @@ export interface ReadyContent {
   readonly format?: SignedFormat | undefined;
 }
 
-export type Content = ReadyContent | { readonly kind: 'unfit'; readonly problem: string };
+export type WebhookContent = ReadyContent | { readonly kind: 'unfit'; readonly problem: string };
 
 /** Servers refuse a request whose headers exceed 8 or 16 KiB together. */
 const HEADER_CHARS_MAX = 1024;
@@ -32,10 +32,10 @@ const PRINTABLE_ASCII = /^[ -~]*$/;
 const HEADER_BYTES = /^[\t -~\x80-\xff]*$/;
 
 /** The body is cut out of the record's text, so it keeps every digit, escape and space. */
-export function payloadOf({ seq, op }: SequencedOp, { field, headers, vendor }: Payload): Content {
+export function payloadOf({ seq, op }: SequencedOp, { field, headers, vendor }: Payload): WebhookContent {
   const text = op.value ?? 'null';
   const record = storedJson(text);
-  const unfit = (what: string): Content => ({ kind: 'unfit', problem: `the event ${seq} ${what}` });
+  const unfit = (what: string): WebhookContent => ({ kind: 'unfit', problem: `the event ${seq} ${what}` });
   const option = vendor ? `"as": "${vendor.format}"` : '"payload"';
   if (record === null) return unfit(`has no JSON value for ${option}`);
   const { kind } = findIn(record, field);

@@ -1,7 +1,7 @@
 import type { KeyObject } from 'node:crypto';
 import { asFault, type Runtime } from '@tidemark/kernel';
 import type { SignedFormat } from '@tidemark/wire/vendors';
-import { type Batch, signedHeaders } from './batch.ts';
+import { type WebhookBatch, signedHeaders } from './batch.ts';
 import type { Reply } from './settle.ts';
 
 export interface WebhookRequest {
@@ -24,7 +24,7 @@ export async function postBatch(
   options: RequestOptions,
   { url, secretFile }: { readonly url: string; readonly secretFile: string },
   id: string,
-  { content }: Batch,
+  { content }: WebhookBatch,
   signal: AbortSignal,
 ): Promise<Reply> {
   const { hold, clock } = options;

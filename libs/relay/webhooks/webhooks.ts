@@ -11,7 +11,7 @@ import {
 } from '@tidemark/op-store';
 import { parseLayoutName } from '@tidemark/wire';
 import { MISSING_FIELD } from '@tidemark/wire/checks';
-import { Delivery, type DeliveryParts, type WebhookRow } from './delivery.ts';
+import { WebhookDelivery, type DeliveryParts, type WebhookRow } from './delivery.ts';
 import type { Webhook } from './entry.ts';
 
 export interface WebhooksOptions extends DeliveryParts {
@@ -42,7 +42,7 @@ export class Webhooks {
   readonly #worker: string;
   readonly #sweepWanted = new WaitQueue();
   /** The running deliveries, by stream and name. */
-  readonly #running = new Map<string, Map<string, Delivery>>();
+  readonly #running = new Map<string, Map<string, WebhookDelivery>>();
   readonly #runs = new Set<Promise<void>>();
   #entries: ReadonlyMap<string, Webhook> = new Map();
   #problems: ReadonlySet<string> = new Set();
@@ -210,8 +210,8 @@ export class Webhooks {
 
   #start(webhook: Webhook, row: WebhookRow): void {
     const { stream, name } = row;
-    const delivery = new Delivery(this.#options, webhook, row);
-    const ofStream = this.#running.get(stream) ?? new Map<string, Delivery>();
+    const delivery = new WebhookDelivery(this.#options, webhook, row);
+    const ofStream = this.#running.get(stream) ?? new Map<string, WebhookDelivery>();
     ofStream.get(name)?.stop();
     this.#running.set(stream, ofStream.set(name, delivery));
     const run = delivery.run().then(() => {
@@ -221,11 +221,11 @@ export class Webhooks {
     this.#runs.add(run);
   }
 
-  #deliveryOf({ stream, name }: ConsumerKey): Delivery | undefined {
+  #deliveryOf({ stream, name }: ConsumerKey): WebhookDelivery | undefined {
     return this.#running.get(stream)?.get(name);
   }
 
-  #deliveries(): Delivery[] {
+  #deliveries(): WebhookDelivery[] {
     return [...this.#running.values()].flatMap((ofStream) => [...ofStream.values()]);
   }
 }

@@ -98,7 +98,7 @@ export interface Caller {
 }
 
 /** `refused`: the reason is only logged, so that clients learn nothing about other tokens. */
-export type Verdict =
+export type AuthVerdict =
   | { readonly kind: 'caller'; readonly caller: Caller }
   | { readonly kind: 'refused'; readonly reason: string };
 
@@ -119,7 +119,7 @@ export function publicWarnings(authenticator: Authenticator | null): string[] {
 /** Finds the caller of a token. */
 export interface Authenticator {
   /** Throws a Fault `unavailable` when the token cannot be checked now. */
-  authenticate(token: string): Promise<Verdict>;
+  authenticate(token: string): Promise<AuthVerdict>;
   /**
    * Keeps tokens or keys up to date until `signal` aborts. Never rejects: after an error the last valid state stays in
    * use.
@@ -129,7 +129,7 @@ export interface Authenticator {
   problems(): readonly AuthProblem[];
 }
 
-export const refused = (reason: string): Verdict => ({ kind: 'refused', reason });
+export const refused = (reason: string): AuthVerdict => ({ kind: 'refused', reason });
 
 const tenant = z.string().regex(/^[^*]+$/, 'tenants must be given in full, without *');
 const stream = z.string().regex(/^[^*]*\*?$/, 'a * is only allowed at the end of a stream');

@@ -24,14 +24,14 @@ export type Guard = (
 ) => Promise<HttpResponse | undefined>;
 
 /** Knows which streams are partitions. */
-export interface Partitions {
+export interface PartitionLookup {
   tableOfPartition(stream: string): Promise<string | null>;
 }
 
 interface GuardParts {
   readonly authenticator: Authenticator;
   readonly access: Access;
-  readonly layouts?: Partitions | undefined;
+  readonly layouts?: PartitionLookup | undefined;
   /**
    * Routes on which a signature can replace the token. The guard refuses nobody there: the route must ask for
    * `withheldRefusal`, and answer with it unless the request proves itself. These routes also take a token from the
@@ -104,7 +104,7 @@ export function requireRight(request: FastifyRequest, need: Need): void {
 }
 
 /** The permissions on a partition are those on its table (PAR-8). Pass its result to `mayDo` or `requireRight`. */
-export async function onTable(need: Need, layouts: Partitions | undefined): Promise<Need> {
+export async function onTable(need: Need, layouts: PartitionLookup | undefined): Promise<Need> {
   const table = typeof need.stream === 'string' && (await layouts?.tableOfPartition(need.stream));
   return table ? { ...need, tenant: parseStreamName(table)?.tenant ?? null, stream: table } : need;
 }

@@ -7,7 +7,7 @@ import {
   grantList,
   refused,
   roleList,
-  type Verdict,
+  type AuthVerdict,
 } from './access.ts';
 import { type JwtKeys, PUBLIC_ALGORITHMS, secretOf } from './jwt-keys.ts';
 import { type Jose, PublishedKeys } from './published-keys.ts';
@@ -142,7 +142,7 @@ const isTokensFault = ({ errors }: Jose, error: unknown): error is Error =>
   error instanceof errors.JOSEError &&
   !['ERR_JOSE_GENERIC', 'ERR_JWKS_TIMEOUT', 'ERR_JWKS_INVALID'].includes(error.code);
 
-function callerOf(payload: JWTPayload): Verdict {
+function callerOf(payload: JWTPayload): AuthVerdict {
   const name = callerName.safeParse(payload.sub);
   if (!name.success) return refused('the claim sub is not a valid caller name');
   const grants = grantList.safeParse(grantsIn(payload.tidemark ?? []));

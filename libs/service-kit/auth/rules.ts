@@ -1,6 +1,6 @@
 import { claimAt } from '@tidemark/wire';
 import { z } from 'zod';
-import { type Caller, type Grant, refused, roleList, type Verdict, withDefaults, writtenGrant } from './access.ts';
+import { type Caller, type Grant, refused, roleList, type AuthVerdict, withDefaults, writtenGrant } from './access.ts';
 import { NAMES_MAX, namesOf, overlapIn, patternProblem, streamProblem } from './patterns.ts';
 
 const RULES_MAX = 1000;
@@ -30,12 +30,12 @@ const rule = z.strictObject({
 });
 
 /** Gives grants and roles to the JWTs whose claims match `when`. */
-export type Rule = z.output<typeof rule>;
+export type JwtRule = z.output<typeof rule>;
 
 /** The claims in which issuers name the application that a token is for. */
 const APPLICATION_CLAIM = /^\/?(?:aud|azp|client_id|appid|cid)$/;
 
-export const namesApplication = ({ when = {} }: Rule): boolean =>
+export const namesApplication = ({ when = {} }: JwtRule): boolean =>
   Object.keys(when).some((claim) => APPLICATION_CLAIM.test(claim));
 
 export const ruleList = z
@@ -57,7 +57,7 @@ export const ruleList = z
 const listed = (names: Grant['streams'] | undefined): readonly string[] => (typeof names === 'object' ? names : []);
 
 /** The caller with what every matching rule gives to it, besides what its token gives. */
-export function applyRules(rules: readonly Rule[], caller: Caller): Verdict {
+export function applyRules(rules: readonly JwtRule[], caller: Caller): AuthVerdict {
   const valuesOf = (claim: string) => claimValues(caller.claims, claim);
   const matching = rules.filter(({ when = {} }) =>
     Object.entries(when).every(([claim, any]) => [any].flat().some((one) => valuesOf(claim).includes(String(one)))),

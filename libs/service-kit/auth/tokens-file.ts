@@ -10,10 +10,10 @@ import {
   grantList,
   refused,
   roleList,
-  type Verdict,
+  type AuthVerdict,
 } from './access.ts';
 import { NO_AUDIENCE } from './jwt.ts';
-import { applyRules, namesApplication, type Rule, ruleList } from './rules.ts';
+import { applyRules, namesApplication, type JwtRule, ruleList } from './rules.ts';
 import type { Logger } from '../telemetry/log.ts';
 
 const TOKENS_MAX = 1000;
@@ -49,7 +49,7 @@ interface Entry {
 
 interface Content {
   readonly entries: readonly Entry[];
-  readonly rules: readonly Rule[];
+  readonly rules: readonly JwtRule[];
 }
 
 export interface TokensFileOptions {
@@ -85,7 +85,7 @@ export class TokensFile implements Authenticator {
   }
 
   /** Compares with every entry in constant time, so that response times reveal nothing about the hashes. */
-  async authenticate(token: string): Promise<Verdict> {
+  async authenticate(token: string): Promise<AuthVerdict> {
     const sha256 = createHash('sha256').update(token).digest();
     const [found] = this.#content.entries.filter((entry) => timingSafeEqual(entry.sha256, sha256));
     if (found === undefined) return this.#ofIssuer(token);
@@ -94,7 +94,7 @@ export class TokensFile implements Authenticator {
     return { kind: 'caller', caller };
   }
 
-  async #ofIssuer(token: string): Promise<Verdict> {
+  async #ofIssuer(token: string): Promise<AuthVerdict> {
     const { issuer } = this.#options;
     if (issuer === undefined || !token.includes('.')) return refused('unknown token');
     const verdict = await issuer.authenticate(token);

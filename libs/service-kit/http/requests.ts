@@ -134,7 +134,7 @@ function unknownParameter(query: Record<string, unknown>, known: readonly string
 }
 
 /** Names of the query parameters of each route: `GET /v1/streams/:stream`. */
-export type QueryParameters = ReadonlyMap<string, readonly string[]>;
+export type ParametersByRoute = ReadonlyMap<string, readonly string[]>;
 
 interface Parameter {
   readonly $ref?: string;
@@ -148,7 +148,7 @@ interface Described {
 }
 
 /** Returns the query parameters that an OpenAPI document lists. */
-export function queryParametersOf(document: object): QueryParameters {
+export function queryParametersOf(document: object): ParametersByRoute {
   const { paths, components } = document as Described;
   const resolved = (one: Parameter): Parameter | undefined =>
     one.$ref === undefined ? one : components.parameters?.[one.$ref.split('/').at(-1) ?? ''];
@@ -166,7 +166,7 @@ export function queryParametersOf(document: object): QueryParameters {
  * Returns a warning about the query parameters of a request, or undefined if they are fine. It goes into a header,
  * because most routes ignore unknown parameters, and existing callers may send some.
  */
-export function parametersWarning(request: FastifyRequest, parameters: QueryParameters): string | undefined {
+export function parametersWarning(request: FastifyRequest, parameters: ParametersByRoute): string | undefined {
   if (!request.url.includes('?')) return undefined;
   const method = request.method === 'HEAD' ? 'GET' : request.method;
   const known = parameters.get(`${method} ${request.routeOptions.url}`);

@@ -12,7 +12,7 @@ export interface Scale {
 export type ScaleSource = (lagPerReplica: number) => Promise<Scale>;
 
 /** Work that waits, and how many replicas can share it. */
-export interface Backlog {
+export interface ScalingBacklog {
   readonly items: number;
   /** What the items are, such as `queued events`. */
   readonly what: string;
@@ -23,7 +23,7 @@ export interface Backlog {
 }
 
 /** Asks for at least one replica, one for each `lagPerReplica` items, and never more than have something to do. */
-export function scaleOf({ items, what, replicasMax, because }: Backlog, lagPerReplica: number): Scale {
+export function scaleOf({ items, what, replicasMax, because }: ScalingBacklog, lagPerReplica: number): Scale {
   const wanted = Math.max(1, Math.ceil(items / lagPerReplica));
   const reason = `${items} ${what}, one replica for each ${lagPerReplica}`;
   const replicas = Math.min(wanted, Math.max(1, replicasMax));

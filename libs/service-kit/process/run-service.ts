@@ -3,7 +3,7 @@ import type { NestFastifyApplication } from '@nestjs/platform-fastify';
 import { asFault, type Runtime, type Tracer } from '@tidemark/kernel';
 import { type HttpResponse, faultResponse, json } from '../http/response.ts';
 import { type Access, publicWarnings } from '../auth/access.ts';
-import { guardOf, type Partitions } from '../auth/guard.ts';
+import { guardOf, type PartitionLookup } from '../auth/guard.ts';
 import { authRule, openAuthenticator, openDoorRule } from '../auth/settings.ts';
 import { brokerFilesRule } from '../settings/broker-settings.ts';
 import type { CorsOrigins } from '../http/cors.ts';
@@ -57,7 +57,7 @@ export interface OpenService {
   readonly uses?: Readonly<Record<string, string>>;
   readonly warnings?: Warnings;
   /** Gives partitions the permissions of their tables. */
-  readonly layouts?: Partitions;
+  readonly layouts?: PartitionLookup;
   /** Called before the body of a request is read; an answer refuses the request. */
   readonly admit?: HttpOptions['admit'];
   readonly overload?: HttpOptions['overload'];

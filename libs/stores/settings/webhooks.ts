@@ -5,7 +5,7 @@ import { parseWhere } from '@tidemark/views';
 import {
   CONSUMER_NAME,
   CONSUMER_NAME_RULE,
-  type Field,
+  type RecordField,
   I64_MAX,
   JsonNumber,
   JsonObject,
@@ -45,7 +45,7 @@ const FIELD = 'must be the name of a field, a JSON pointer such as "/body", or "
 const HEADERS = 'must map header names that begin with X- to fields, such as {"X-GitHub-Event":"event"}';
 const EXCEPT = 'must list filters with conditions, such as [{"type":"charge.updated"}]';
 
-const WHOLE_RECORD: Field = { text: '', path: [] };
+const WHOLE_RECORD: RecordField = { text: '', path: [] };
 
 const fieldSchema = z
   .string({ error: FIELD })

@@ -4,7 +4,7 @@ import { type CellChange, isTagged, seqOf } from '../changes.ts';
 import type {
   CellName,
   Document,
-  Field,
+  DocumentField,
   FieldShape,
   Member,
   RegisterChange,
@@ -91,7 +91,7 @@ export function seqsIn(item: Item): bigint[] {
 
 /** Returns the document with the members that are present, possibly none. */
 export function toDocument(kind: string, item: Item): Document {
-  const fields = new Map<string, Field & { readonly members: Map<string, Member> }>();
+  const fields = new Map<string, DocumentField & { readonly members: Map<string, Member> }>();
   const id = idOf(item['sk']!.S!);
   for (const [name, cell] of Object.entries(item)) {
     const at = name.indexOf('#');

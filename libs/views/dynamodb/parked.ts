@@ -50,7 +50,7 @@ export interface EpochRows {
   readonly epoch: number;
 }
 
-export interface Settled {
+export interface SettledSeqs {
   /** The position of the mark. */
   readonly through: bigint;
   /** The given seqs whose ops are settled: passed by the mark, neither skipped nor parked. */
@@ -60,7 +60,7 @@ export interface Settled {
 const PARKED_PAGE = 1000;
 
 /** The mark is read before the parked ops: an op is parked before the mark passes it. */
-export async function settledOf({ table, stream, epoch }: EpochRows, asked: readonly bigint[]): Promise<Settled> {
+export async function settledOf({ table, stream, epoch }: EpochRows, asked: readonly bigint[]): Promise<SettledSeqs> {
   const item = await table.get(stream, MARK);
   const role = epochOf(item, 'build') === epoch ? 'build' : 'shown';
   const mark = epochOf(item, role) === epoch ? markOf(stream, item, role) : null;

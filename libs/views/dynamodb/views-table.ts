@@ -32,12 +32,14 @@ import { assertStream } from '../changes.ts';
  * with a dot.
  */
 export type Item = Readonly<Record<string, AttributeValue>>;
-export type Key = Readonly<Record<'stream_id' | 'sk', AttributeValue.SMember>>;
+export type ItemKey = Readonly<Record<'stream_id' | 'sk', AttributeValue.SMember>>;
 
 /** `refused`: the condition did not hold. `item`: what is stored; undefined when there is no item. */
-export type Written = { readonly kind: 'written' } | { readonly kind: 'refused'; readonly item: Item | undefined };
+export type ItemWriteResult =
+  | { readonly kind: 'written' }
+  | { readonly kind: 'refused'; readonly item: Item | undefined };
 /** `too_large`: the item would exceed DynamoDB's limit. This is checked before the condition. */
-export type Updated = Written | { readonly kind: 'too_large'; readonly cause: unknown };
+export type Updated = ItemWriteResult | { readonly kind: 'too_large'; readonly cause: unknown };
 
 export interface Update {
   readonly set: string;
@@ -46,7 +48,7 @@ export interface Update {
   readonly values?: Readonly<Record<string, AttributeValue>>;
 }
 
-export interface Page {
+export interface ItemPage {
   readonly items: readonly Item[];
   readonly LastEvaluatedKey: Item | undefined;
 }
@@ -105,7 +107,7 @@ export class ViewsTable {
   }
 
   /** Items of the stream with a sort key in the range, ascending; one page. */
-  async query(stream: string, { from, to }: SortKeys, limit: number, after?: Item, only?: string): Promise<Page> {
+  async query(stream: string, { from, to }: SortKeys, limit: number, after?: Item, only?: string): Promise<ItemPage> {
     const part = only === undefined ? {} : { ProjectionExpression: only };
     const input = {
       TableName: this.name,
@@ -143,7 +145,7 @@ export class ViewsTable {
   }
 
   /** Like `update`, for an item that stays small. */
-  async write(stream: string, sk: string, update: Update): Promise<Written> {
+  async write(stream: string, sk: string, update: Update): Promise<ItemWriteResult> {
     const updated = await this.update(stream, sk, update);
     if (updated.kind !== 'too_large') return updated;
     const { cause } = updated;
@@ -192,7 +194,7 @@ export interface SortKeys {
   readonly to: string;
 }
 
-export function keyOf(stream: string, sk: string): Key {
+export function keyOf(stream: string, sk: string): ItemKey {
   return { stream_id: { S: stream }, sk: { S: sk } };
 }
 

@@ -2,7 +2,7 @@ import type { PostgresConnection } from '@tidemark/driver/postgres';
 import {
   CELL_COLUMNS,
   CELL_ROWS_MAX,
-  type CellRow,
+  type CellColumns,
   SEARCH_ROWS_MAX,
   type SeqRow,
   cellsAfter,
@@ -29,7 +29,7 @@ export async function readCells(
         WHERE stream = $1 AND epoch = $2 AND (kind, id, field, member) ${comparison} ($3, $4, $5, $6)
         ${ORDER} LIMIT ${CELL_ROWS_MAX}) AS page) AS measured
     WHERE coalesce(bytes_before, 0) < ${DOCUMENTS_PAGE_BYTES_MAX} ${ORDER}`;
-  return toCellPage(await connection.read<CellRow>({ text, values: [stream, epoch, ...key] }));
+  return toCellPage(await connection.read<CellColumns>({ text, values: [stream, epoch, ...key] }));
 }
 
 export async function searchRows(

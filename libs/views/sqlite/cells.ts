@@ -2,7 +2,7 @@ import type { Handle } from '@tidemark/driver/sqlite';
 import {
   CELL_COLUMNS,
   CELL_ROWS_MAX,
-  type CellRow,
+  type CellColumns,
   SEARCH_ROWS_MAX,
   type SeqRow,
   cellsAfter,
@@ -13,11 +13,11 @@ import { type CellPage, DOCUMENTS_PAGE_BYTES_MAX, type RowSearch, type SeqRange 
 
 export function readCells(handle: Handle, stream: string, epoch: number, after: string | null): CellPage {
   const { key, comparison } = cellsAfter(after);
-  const select = handle.prepare<unknown[], CellRow>(`
+  const select = handle.prepare<unknown[], CellColumns>(`
     SELECT ${CELL_COLUMNS} FROM cells
     WHERE stream = ? AND epoch = ? AND (kind, id, field, member) ${comparison} (?, ?, ?, ?)
     ORDER BY kind, id, field, member LIMIT ${CELL_ROWS_MAX}`);
-  const rows: CellRow[] = [];
+  const rows: CellColumns[] = [];
   let bytes = 0;
   for (const row of select
     .raw()

@@ -8,7 +8,7 @@ import {
   type DocumentPage,
   type DocumentPart,
   FIRST_EPOCH,
-  type Field,
+  type DocumentField,
   type FieldShape,
   type MarkNotes,
   type Member,
@@ -338,7 +338,7 @@ export class MemoryViews implements Views {
   }
 
   protected documentOf(stream: string, epoch: number, kind: string, id: string): Document | null {
-    const fields = new Map<string, Field>();
+    const fields = new Map<string, DocumentField>();
     for (const [name, { shape, members }] of this.rows(stream, epoch, kind).get(id) ?? []) {
       const present = new Map([...members].filter((entry): entry is [string, Member] => entry[1] !== null));
       if (present.size > 0) fields.set(name, { shape, members: present });

@@ -5,11 +5,11 @@ export type Int = number | string | bigint;
 export type Seen<T> = Parsed<T, Int, Int>;
 
 /** What the services report. A part is null or absent if it was not read. */
-export interface Facts {
+export interface HealthFacts {
   readonly nowMs: number;
   readonly services: readonly ServiceFacts[];
   readonly table_files: Readonly<Record<'ingest' | 'fold', Seen<TablesReport> | null>>;
-  readonly rejects: readonly Rejects[] | null;
+  readonly rejects: readonly RejectsFacts[] | null;
   /** Duplicates with other content that ingest has dropped since its start. */
   readonly different_duplicates?: Int | null;
   /** Records that ingest has rejected, and seqs that were removed before they were folded, since each started. */
@@ -18,7 +18,7 @@ export interface Facts {
   readonly queues: readonly Seen<Queue>[] | null;
   readonly streams: readonly StreamFacts[] | null;
   readonly worker: Seen<WorkerStatus> | null;
-  readonly stalls?: readonly Stall[] | null;
+  readonly stalls?: readonly StalledStream[] | null;
   readonly total_gaps?: readonly Seen<StreamGaps>[] | null;
   readonly consumers?: readonly Seen<ConsumerStatus>[] | null;
 }
@@ -32,7 +32,7 @@ export interface ServiceFacts {
 }
 
 /** A stream with records that a table has refused, although their sender got a success. */
-export interface Rejects {
+export interface RejectsFacts {
   readonly stream: string;
   /** Null if unknown, as after a restore, where seqs jump. */
   readonly count: bigint | null;
@@ -52,7 +52,7 @@ export interface StreamFacts {
 }
 
 /** A stream that has work waiting, and whose watermarks have not moved for STALL_MS. */
-export interface Stall {
+export interface StalledStream {
   readonly stream: string;
   readonly waiting: 'ops' | 'rebuild';
 }

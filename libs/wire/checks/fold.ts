@@ -1,10 +1,20 @@
 import { LOST_COMMITS_FIX } from '@tidemark/kernel';
 import { counted } from '@tidemark/kernel/counted';
-import { error, type Facts, note, quoted, seconds, STALL_MS, type Trouble, WAITING_MS_MAX, warning } from './check.ts';
+import {
+  error,
+  type HealthFacts,
+  note,
+  quoted,
+  seconds,
+  STALL_MS,
+  type Trouble,
+  WAITING_MS_MAX,
+  warning,
+} from './check.ts';
 
 const SAME_LOG = 'check that RELAY_STORE and FOLD_OP_STORE name the same log';
 
-export function* cutOffFromLog({ worker, streams }: Facts): Iterable<Trouble> {
+export function* cutOffFromLog({ worker, streams }: HealthFacts): Iterable<Trouble> {
   if (worker === null) return;
   if (worker.feed_fault !== null)
     yield error(`the change feed is failing: ${worker.feed_fault}`, 'check that the fold-worker can access the log');
@@ -15,7 +25,7 @@ export function* cutOffFromLog({ worker, streams }: Facts): Iterable<Trouble> {
     yield warning('the relay has ops, but the fold-worker has folded none and is idle', `if this lasts, ${SAME_LOG}`);
 }
 
-export function* lagging({ worker }: Facts): Iterable<Trouble> {
+export function* lagging({ worker }: HealthFacts): Iterable<Trouble> {
   if (worker === null) return;
   const { stuck, pending, oldest_ms, lag_ops } = worker;
   for (const { stream, kind, message } of stuck)
@@ -28,7 +38,7 @@ export function* lagging({ worker }: Facts): Iterable<Trouble> {
 const BACKLOG_OPS = 10_000n;
 
 /** Finds through any worker what only the stream's own worker reports as stuck, or as a failing feed. */
-export function* stalledStreams({ stalls, streams }: Facts): Iterable<Trouble> {
+export function* stalledStreams({ stalls, streams }: HealthFacts): Iterable<Trouble> {
   const backlog = (streams ?? []).reduce((sum, { lag }) => sum + (lag ?? 0n), 0n);
   const inLog = 'the log or /readyz of its fold-worker has the reason; this ends when its watermark moves';
   for (const { stream, waiting } of stalls ?? []) {
@@ -41,7 +51,7 @@ export function* stalledStreams({ stalls, streams }: Facts): Iterable<Trouble> {
 const DECLARE = 'if they should be documents, declare them in FOLD_REDUCERS and raise the revision (docs/reducers.md)';
 
 /** Ops that became no document. A worker knows their domains only for the streams that it has seen. */
-export function* notFolded({ worker, streams }: Facts): Iterable<Trouble> {
+export function* notFolded({ worker, streams }: HealthFacts): Iterable<Trouble> {
   const { refused = 0, not_folded = [] } = worker ?? {};
   if (Number(refused) > 0)
     yield warning(`the views cannot store the ids of ${refused} streams`, 'use shorter ids; the log names them');
@@ -57,21 +67,21 @@ export function* notFolded({ worker, streams }: Facts): Iterable<Trouble> {
       yield warning(`${ops} ops of ${stream} were not folded: no reducer declares them`, DECLARE);
 }
 
-export function* parkedOps({ streams }: Facts): Iterable<Trouble> {
+export function* parkedOps({ streams }: HealthFacts): Iterable<Trouble> {
   const cure = 'read the reasons, then retry or drop them: tidemark fold parked';
   for (const { stream, parked } of streams ?? [])
     if (parked) yield warning(`${stream} has ${counted(parked, 'parked op')}`, `${cure} ${quoted(stream)}`);
 }
 
 /** `/readyz` has the same texts, but only for the streams that its worker has seen since it started. */
-export function* wrongTotals({ total_gaps }: Facts): Iterable<Trouble> {
+export function* wrongTotals({ total_gaps }: HealthFacts): Iterable<Trouble> {
   for (const { stream, problems = [] } of total_gaps ?? [])
     for (const problem of problems)
       yield warning(`fold-worker: stream ${JSON.stringify(stream)}: ${problem}`, 'fix this before you use its totals');
 }
 
 /** These counts never fall, and a field may be optional, so they are only notes. */
-export function* totalGaps({ total_gaps }: Facts): Iterable<Trouble> {
+export function* totalGaps({ total_gaps }: HealthFacts): Iterable<Trouble> {
   const cure = 'if they should count, fix the total or the producer (docs/totals.md)';
   for (const { stream, gaps } of total_gaps ?? [])
     for (const { total, events, reason, field } of gaps ?? [])
@@ -82,7 +92,7 @@ export function* totalGaps({ total_gaps }: Facts): Iterable<Trouble> {
 }
 
 /** This is expected if a stream is erased while the worker is behind, so it is only a note. Reads of the view warn. */
-export function* truncatedViews({ truncated_seqs: count }: Facts): Iterable<Trouble> {
+export function* truncatedViews({ truncated_seqs: count }: HealthFacts): Iterable<Trouble> {
   if (Number(count) > 0)
     yield note(
       `since the fold-worker started, up to ${count} ops were removed from the log before they were folded`,

@@ -1,11 +1,11 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import type { ConsumerStatus } from '../responses/index.ts';
-import { checkFlow, CHECKS, type Facts, MISSING_FIELD } from './index.ts';
+import { checkFlow, CHECKS, type HealthFacts, MISSING_FIELD } from './index.ts';
 
 const NOW = '2026-03-01T12:00:00.000Z';
 const LONG_AGO = '2026-03-01T11:44:00.000Z';
-const healthy: Facts = {
+const healthy: HealthFacts = {
   nowMs: Date.parse(NOW),
   services: [],
   table_files: { ingest: null, fold: null },
@@ -36,10 +36,10 @@ const withStream = (change: object) => ({ streams: [{ ...healthy.streams![0]!, .
 const wrongTotal = { total_gaps: [{ stream: '0.t', gaps: [], problems: ['counts erased ops'] }] };
 const refused_signatures = [{ stream: '0.t', requests: 30, error: 'no match' }];
 
-const found = (change: Partial<Facts>): string[] =>
+const found = (change: Partial<HealthFacts>): string[] =>
   checkFlow({ ...healthy, ...change }).map(({ level, alert, what, cure }) => `${level} ${alert}: ${what} -> ${cure}`);
 
-test.each<[RegExp, Partial<Facts>]>([
+test.each<[RegExp, Partial<HealthFacts>]>([
   [/^warning TidemarkConsumerStalled: the webhook crm of acme.events has 3 ops .* 500/, row({ failure })],
   [/^note .* has 1,?000 ops waiting -> .*respond sooner/, row({ lag: 1000n })],
   [/^warning .* no relay sends them -> .*RELAY_WEBHOOKS_FILE/, row({ holder: null, failure })],

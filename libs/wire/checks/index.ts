@@ -1,6 +1,6 @@
 // Everything that stops or drops data. `status`, `doctor` and the console's page share this list, so it does no I/O and
 // imports nothing from Node.
-import type { Facts, Trouble } from './check.ts';
+import type { HealthFacts, Trouble } from './check.ts';
 import * as consumers from './consumers.ts';
 import * as fold from './fold.ts';
 import * as queues from './queues.ts';
@@ -8,11 +8,11 @@ import * as services from './services.ts';
 import * as tables from './tables.ts';
 
 export {
-  type Facts,
+  type HealthFacts,
   quoted,
-  type Rejects,
+  type RejectsFacts,
   type ServiceFacts,
-  type Stall,
+  type StalledStream,
   STALL_MS,
   type StreamFacts,
 } from './check.ts';
@@ -24,7 +24,7 @@ interface Check {
   readonly area: 'services' | 'settings' | 'stores' | 'tables' | 'queues' | 'fold' | 'consumers';
   /** The shipped Prometheus alert for the same trouble. Its runbook is in docs/operating/alerts.md. */
   readonly alert: string;
-  find(facts: Facts): Iterable<Trouble>;
+  find(facts: HealthFacts): Iterable<Trouble>;
 }
 
 export const CHECKS: readonly Check[] = [
@@ -64,7 +64,7 @@ const LEVELS: readonly Trouble['level'][] = ['error', 'warning', 'note'];
 const FINDINGS_PER_CHECK_MAX = 10;
 
 /** Runs all checks, and returns the most severe findings first. Beyond ten of one check, it only counts them. */
-export function checkFlow(facts: Facts): FlowFinding[] {
+export function checkFlow(facts: HealthFacts): FlowFinding[] {
   return CHECKS.flatMap(({ area, alert, find }) => {
     const found = [...find(facts)].sort(bySeverity);
     const more = found.splice(FINDINGS_PER_CHECK_MAX);

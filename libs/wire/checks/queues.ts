@@ -1,9 +1,9 @@
 import { counted } from '@tidemark/kernel/counted';
-import { error, type Facts, seconds, type Trouble, WAITING_MS_MAX, warning } from './check.ts';
+import { error, type HealthFacts, seconds, type Trouble, WAITING_MS_MAX, warning } from './check.ts';
 
 const FULL_SHARE = 0.8;
 
-export function* misconfigured({ services }: Facts): Iterable<Trouble> {
+export function* misconfigured({ services }: HealthFacts): Iterable<Trouble> {
   for (const { app, checks } of services)
     if ((checks.queues ?? 'ok') !== 'ok')
       yield error(
@@ -12,7 +12,7 @@ export function* misconfigured({ services }: Facts): Iterable<Trouble> {
       );
 }
 
-export function* filling({ queues }: Facts): Iterable<Trouble> {
+export function* filling({ queues }: HealthFacts): Iterable<Trouble> {
   const cure = 'find out why the relay is behind, or raise INGEST_QUEUE_BYTES: a full queue refuses events';
   for (const { tenant, bytes, bytes_max } of queues ?? []) {
     const share = Number(bytes) / Number(bytes_max);
@@ -20,14 +20,14 @@ export function* filling({ queues }: Facts): Iterable<Trouble> {
   }
 }
 
-export function* waiting({ queues }: Facts): Iterable<Trouble> {
+export function* waiting({ queues }: HealthFacts): Iterable<Trouble> {
   const cure = 'look for failing appends in the log of the relay';
   for (const { tenant, messages, oldest_ms } of queues ?? [])
     if (Number(oldest_ms) > WAITING_MS_MAX)
       yield warning(`${messages} events of tenant ${tenant} are queued, the oldest for ${seconds(oldest_ms)}`, cure);
 }
 
-export function* deadLetters({ queues }: Facts): Iterable<Trouble> {
+export function* deadLetters({ queues }: HealthFacts): Iterable<Trouble> {
   for (const { tenant, dead_letters } of queues ?? []) {
     const cure = `read the reasons, then replay or drop them: tidemark dlq list --tenant ${tenant}`;
     if (BigInt(dead_letters) > 0n) yield warning(`tenant ${tenant} has ${counted(dead_letters, 'dead letter')}`, cure);

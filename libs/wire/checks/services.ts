@@ -1,23 +1,23 @@
 import { DISK_FULL, INTERNAL_ERROR, LOGIN_REFUSED, SERVICE_DENIED, TIMELINE_BLOCKED } from '@tidemark/kernel/texts';
-import { error, type Facts, type Trouble, warning } from './check.ts';
+import { error, type HealthFacts, type Trouble, warning } from './check.ts';
 import { MISSING_FIELD } from './consumers.ts';
 import { wrongTotals } from './fold.ts';
 
-export function* outages({ services }: Facts): Iterable<Trouble> {
+export function* outages({ services }: HealthFacts): Iterable<Trouble> {
   for (const { outage } of services) if (outage !== null) yield error(outage.what, outage.cure);
 }
 
 /** The other checks of `/readyz` have findings of their own. */
 export const isStoreCheck = (name: string): boolean => name !== 'queues' && name !== 'tables';
 
-export function* failingStores({ services }: Facts): Iterable<Trouble> {
+export function* failingStores({ services }: HealthFacts): Iterable<Trouble> {
   for (const { app, checks } of services)
     for (const [name, result] of Object.entries(checks))
       if (result !== 'ok' && isStoreCheck(name)) yield error(`${app}: ${name}: ${result}`, cureOf(app, name, result));
 }
 
 /** What a service has found by itself, such as a queue that lost events, or webhooks that are held after a restore. */
-export function* warnings(facts: Facts): Iterable<Trouble> {
+export function* warnings(facts: HealthFacts): Iterable<Trouble> {
   const covered = new Set(Array.from(wrongTotals(facts), ({ what }) => what));
   if (facts.consumers?.some((one) => one.missing_field)) covered.add(`relay: ${MISSING_FIELD}`);
   for (const { app, warnings: texts } of facts.services)

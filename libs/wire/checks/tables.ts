@@ -1,18 +1,18 @@
 import { FOLDER_EMPTY, FOLDER_PROBLEM, TABLES_LOST_FIX } from '@tidemark/kernel/texts';
 import { counted } from '@tidemark/kernel/counted';
-import { error, type Facts, note, quoted, type Trouble, warning } from './check.ts';
+import { error, type HealthFacts, note, quoted, type Trouble, warning } from './check.ts';
 
 export const FIX_FILE = 'fix the file; it is reloaded automatically, and until then its changes are ignored';
 /** Replaces the fingerprint of a table's rules if the replicas of one service differ in it. */
 export const MIXED_RULES = 'mixed';
 
 /** Only an ingest that has started without its tables has the check `tables`. */
-export function* lostTables({ services }: Facts): Iterable<Trouble> {
+export function* lostTables({ services }: HealthFacts): Iterable<Trouble> {
   for (const { app, checks } of services)
     if ((checks.tables ?? 'ok') !== 'ok') yield error(`${app} takes no events: ${checks.tables}`, TABLES_LOST_FIX);
 }
 
-export function* invalidFiles({ table_files: { ingest, fold } }: Facts): Iterable<Trouble> {
+export function* invalidFiles({ table_files: { ingest, fold } }: HealthFacts): Iterable<Trouble> {
   const [ofIngest, ofFold] = [ingest?.problems ?? [], fold?.problems ?? []];
   // A fold-worker may have the older setting without the folder. That matters only if tables have rules for it.
   const hasRules = Object.keys({ ...ingest?.rules, ...fold?.rules }).length > 0;
@@ -26,7 +26,7 @@ export function* invalidFiles({ table_files: { ingest, fold } }: Facts): Iterabl
   }
 }
 
-export function* differentRules(facts: Facts): Iterable<Trouble> {
+export function* differentRules(facts: HealthFacts): Iterable<Trouble> {
   const { ingest, fold } = facts.table_files;
   if (ingest === null || fold === null) return;
   // Invalid files explain why the rules differ.
@@ -48,7 +48,7 @@ export function* differentRules(facts: Facts): Iterable<Trouble> {
   }
 }
 
-export function* refusedSignatures({ table_files: { ingest } }: Facts): Iterable<Trouble> {
+export function* refusedSignatures({ table_files: { ingest } }: HealthFacts): Iterable<Trouble> {
   for (const { stream, secret } of ingest?.placeholders ?? [])
     yield warning(
       `${stream} refuses every delivery from its vendor, because its secret is still a placeholder`,
@@ -63,7 +63,7 @@ export function* refusedSignatures({ table_files: { ingest } }: Facts): Iterable
 
 const REASON_CHARS_MAX = 200;
 
-export function* keptRejects({ rejects }: Facts): Iterable<Trouble> {
+export function* keptRejects({ rejects }: HealthFacts): Iterable<Trouble> {
   for (const { stream, count, error: reason } of rejects ?? []) {
     const last = reason === null ? '' : `; the last: ${reason.slice(0, REASON_CHARS_MAX)}`;
     const cure = `read them with tidemark documents ${quoted(stream)}, recover them (tidemark table rejects --help), and then erase that stream`;
@@ -72,7 +72,7 @@ export function* keptRejects({ rejects }: Facts): Iterable<Trouble> {
 }
 
 /** The retries of some vendors differ from their first attempt, so this is only a note. */
-export function* differentDuplicates({ different_duplicates: count }: Facts): Iterable<Trouble> {
+export function* differentDuplicates({ different_duplicates: count }: HealthFacts): Iterable<Trouble> {
   if (Number(count) > 0)
     yield note(
       `duplicates with other content: ${count} dropped since ingest started; its log names the tables`,
@@ -81,7 +81,7 @@ export function* differentDuplicates({ different_duplicates: count }: Facts): It
 }
 
 /** Their senders were told, or they are kept as rejects. The count never falls, so this is only a note. */
-export function* rejectedRecords({ rejected_records: count }: Facts): Iterable<Trouble> {
+export function* rejectedRecords({ rejected_records: count }: HealthFacts): Iterable<Trouble> {
   if (Number(count) > 0)
     yield note(
       `ingest has rejected ${counted(count ?? 0, 'record')} since it started`,

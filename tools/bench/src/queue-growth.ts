@@ -6,7 +6,7 @@
 import { strict as assert } from 'node:assert';
 import { randomBytes } from 'node:crypto';
 import { setTimeout as wait } from 'node:timers/promises';
-import type { Broker, Consumer, PublishJointly } from '@tidemark/broker';
+import type { Broker, QueueConsumer, PublishJointly } from '@tidemark/broker';
 import { type PostgresBrokerOptions, type PostgresQueues, connectPostgresBroker } from '@tidemark/broker/postgres';
 import type { DedupeKey, Deduplicator } from '@tidemark/dedupe';
 import { type PostgresIds, connectPostgresDeduplicator } from '@tidemark/dedupe/postgres';
@@ -31,12 +31,12 @@ type Way = (typeof WAYS)[number];
 class PassingQueue {
   readonly #admin: pg.Client;
   readonly #broker: Broker;
-  readonly #consumer: Consumer;
+  readonly #consumer: QueueConsumer;
   readonly #ids: Deduplicator;
   readonly #publishJointly: PublishJointly<DedupeKey>;
   passed = 0;
 
-  private constructor(admin: pg.Client, broker: PostgresQueues, ids: PostgresIds, consumer: Consumer) {
+  private constructor(admin: pg.Client, broker: PostgresQueues, ids: PostgresIds, consumer: QueueConsumer) {
     this.#ids = ids;
     this.#publishJointly = broker.jointlyWith(ids.committedIds);
     this.#admin = admin;

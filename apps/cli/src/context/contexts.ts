@@ -5,7 +5,7 @@ import path from 'node:path';
 import { fileText, secretText } from '@tidemark/kernel';
 import { ALL_SERVICES, localUrl, type Service, SERVICES } from '../kit/addresses.ts';
 import { Api } from '../kit/api.ts';
-import type { Call, Group, Options } from '../kit/command.ts';
+import type { Call, CommandGroup, Options } from '../kit/command.ts';
 import { EXIT, messageOf, Problem, say, sayJson, sayTable, usage } from '../kit/terminal.ts';
 
 const TOKEN_SOURCES = ['token-file', 'token-env', 'token-command'] as const;
@@ -97,7 +97,7 @@ function tokenOf(chosen: Context): string | undefined {
   throw usage(`--${kind}: ${chosen[kind]} must give one token and nothing else`);
 }
 
-export const context: Group = {
+export const context: CommandGroup = {
   summary: 'name a deployment: its addresses and token source',
   notes: [
     'Select a context with --context NAME, or TIDEMARK_CONTEXT=NAME.',

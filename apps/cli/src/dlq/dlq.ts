@@ -1,10 +1,10 @@
 import type { DeadLetter, Replayed } from '@tidemark/wire/responses';
 import { forEach, sayEach, segment } from '../kit/api.ts';
-import type { Call, Group } from '../kit/command.ts';
+import type { Call, CommandGroup } from '../kit/command.ts';
 import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
 import { sayJson, usage } from '../kit/terminal.ts';
 
-export const dlq: Group = {
+export const dlq: CommandGroup = {
   summary: 'list, replay and drop dead letters: events that could not become ops',
   options: { ...TENANT_OPTION, ...targetOptions('relay') },
   notes: ['Replays are idempotent: they keep the op id. A failed replay keeps the dead letter.'],

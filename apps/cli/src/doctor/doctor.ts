@@ -7,7 +7,7 @@ import { inspectDatabase } from '@tidemark/stores/maintenance';
 import { FIX_FILE } from '@tidemark/wire/checks';
 import type { Identity, LostFiles, RetentionCheck } from '@tidemark/wire/responses';
 import { ALL_SERVICES, isLoopbackAddress, type Service, SERVICES } from '../kit/addresses.ts';
-import type { Api, HttpResponse } from '../kit/api.ts';
+import type { Api, ApiResponse } from '../kit/api.ts';
 import type { Call, Command, Host } from '../kit/command.ts';
 import { apisOf, targetOptions } from '../context/contexts.ts';
 import { deletedTotals, KEEP_THE_OPS } from '../health/deleted-totals.ts';
@@ -286,9 +286,9 @@ async function checkDatabase(services: readonly Service[], env: NodeJS.ProcessEn
  * retention. With `stopsEarly` it looks for segments for only a few seconds.
  */
 async function checkRetention(relay: Api, replicas: number, report: Progress, stopsEarly = false): Promise<Finding[]> {
-  const problemsIn = (one: HttpResponse) =>
+  const problemsIn = (one: ApiResponse) =>
     one.status === 200 ? relay.jsonOf<RetentionCheck>(one).problems.length : Infinity;
-  const worse = (a: HttpResponse, b: HttpResponse) => (problemsIn(b) > problemsIn(a) ? b : a);
+  const worse = (a: ApiResponse, b: ApiResponse) => (problemsIn(b) > problemsIn(a) ? b : a);
   const answer = await readReplicas(replicas, () => relay.send('GET', '/v1/log/retention', NEW_CONNECTION), worse);
   if (answer.status === 401 || answer.status === 403)
     return [skipped('stores', 'relay does not show you its archive', 'use a token with the permission observe')];

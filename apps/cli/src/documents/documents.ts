@@ -10,9 +10,17 @@ import { type Call, type Command, wholeOption } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { sayCsv } from '../reading/csv.ts';
 import { DocumentWarnings, kindsOf, sayWhatExists } from '../reading/notes.ts';
-import { listRoute, type Page, pageOf, pageOfOne, seqOf, type Source, topicOf } from '../reading/pages.ts';
+import {
+  listRoute,
+  type ListedPage,
+  pageOf,
+  pageOfOne,
+  seqOf,
+  type DocumentSource,
+  topicOf,
+} from '../reading/pages.ts';
 import { printerOf } from '../reading/printer.ts';
-import { type Row, shownRowOf } from '../reading/rows.ts';
+import { type OutputRow, shownRowOf } from '../reading/rows.ts';
 import { connectServices, waitApisOf } from '../reading/services.ts';
 import { shellOption } from '../kit/shell.ts';
 import { complain, flush, sayJson, usage, withProgress } from '../kit/terminal.ts';
@@ -108,7 +116,7 @@ function waitOf(call: Call): URLSearchParams {
   return new URLSearchParams(minSeq === undefined ? {} : { min_seq: String(minSeq), wait: '25' });
 }
 
-async function show(call: Call, source: Source, id: string): Promise<void> {
+async function show(call: Call, source: DocumentSource, id: string): Promise<void> {
   const { api, stream } = source;
   const answer = await api.send('GET', `${listRoute(source)}/${segment(id)}?${waitOf(call)}`);
   const doubts = new DocumentWarnings(source, { hasWaited: call.flags.has('wait') });
@@ -123,7 +131,7 @@ async function show(call: Call, source: Source, id: string): Promise<void> {
   await doubts.sayIncomplete(page.foldedThrough, false);
 }
 
-async function list(call: Call, source: Source): Promise<void> {
+async function list(call: Call, source: DocumentSource): Promise<void> {
   const listing = new Listing(call, source);
   await withProgress(async (report) => {
     const pages = listing.pages((count) => report(`${count} documents`));
@@ -144,15 +152,18 @@ async function list(call: Call, source: Source): Promise<void> {
   await listing.sayEnd();
 }
 
-async function* rowsOf(source: Source, pages: AsyncIterable<Page> | Iterable<Page>): AsyncGenerator<readonly Row[]> {
+async function* rowsOf(
+  source: DocumentSource,
+  pages: AsyncIterable<ListedPage> | Iterable<ListedPage>,
+): AsyncGenerator<readonly OutputRow[]> {
   for await (const page of pages) yield page.documents.map((one) => shownRowOf(source, one));
 }
 
 /** Looks the given kind up as a record's id, as in `documents 0.rides R-1`. Returns null if it cannot be one. */
 async function recordMeant(
   { values, flags }: Call,
-  { api, stream, kind }: Source,
-): Promise<{ source: Source; status: number } | null> {
+  { api, stream, kind }: DocumentSource,
+): Promise<{ source: DocumentSource; status: number } | null> {
   const table = topicOf(stream)?.table;
   const isList = flags.has('csv') || ['where', 'after', 'limit'].some((name) => name in values);
   if (table === undefined || table === kind || isList) return null;
@@ -167,7 +178,7 @@ const PAGE = 1000;
 class Listing {
   count = 0;
   readonly #call: Call;
-  readonly #source: Source;
+  readonly #source: DocumentSource;
   readonly #doubts: DocumentWarnings;
   #after: string | null;
   /** The watermark of the first page, which is the lowest. */
@@ -178,14 +189,14 @@ class Listing {
   /** Why a page found nothing. Another page may find something, so it waits for the end. */
   #whyEmpty: string | null = null;
 
-  constructor(call: Call, source: Source) {
+  constructor(call: Call, source: DocumentSource) {
     this.#call = call;
     this.#source = source;
     this.#doubts = new DocumentWarnings(source, { hasWaited: call.flags.has('wait') });
     this.#after = call.values.after ?? null;
   }
 
-  async *pages(report: (count: number) => void): AsyncGenerator<Page> {
+  async *pages(report: (count: number) => void): AsyncGenerator<ListedPage> {
     const [{ api }, { where }] = [this.#source, this.#call.values];
     const limit = Number(wholeOption(this.#call, 'limit', 1n) ?? Infinity);
     const query = waitOf(this.#call);

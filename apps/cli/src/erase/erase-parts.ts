@@ -12,7 +12,7 @@ import type {
   StreamEnds,
 } from '@tidemark/wire/responses';
 import { type Api, segment, streamRoute } from '../kit/api.ts';
-import { Stall, waitForQueue } from '../kit/queue.ts';
+import { ProgressTimeout, waitForQueue } from '../kit/queue.ts';
 import { EXIT, Problem, type Progress } from '../kit/terminal.ts';
 
 /** The services that hold parts of a stream. */
@@ -40,7 +40,7 @@ export interface Holdings {
 }
 
 /** One step of an erasure. Each can be repeated. */
-export interface Part {
+export interface ErasurePart {
   readonly name: string;
   /** Resolves when the part is gone, with a count if there is one. */
   erase(report: Progress): Promise<bigint | void>;
@@ -108,9 +108,9 @@ function noFold(error: unknown): never {
  * Returns the parts in the order in which they must be erased, so that nothing that is left can bring back what is
  * gone.
  */
-export function partsOf(holders: Holders, stream: string, onOldBytes: OnOldBytes = () => {}): Part[] {
+export function partsOf(holders: Holders, stream: string, onOldBytes: OnOldBytes = () => {}): ErasurePart[] {
   const { relay, fold } = holders;
-  const parts: Part[] = [];
+  const parts: ErasurePart[] = [];
   const isOfTable = topicOf(holders, stream) !== null;
   let erasedOps = 0n;
   const eraseOps = async (report: Progress, onLeft: OnOldBytes = () => {}): Promise<bigint> =>
@@ -205,7 +205,7 @@ export async function eraseView(
   onOldBytes: OnOldBytes,
 ): Promise<void> {
   const route = `${streamRoute(stream)}?through=${through}`;
-  const stall = new Stall(
+  const stall = new ProgressTimeout(
     'the fold-worker has not folded the ops that came after the erasure: see tidemark fold status',
   );
   for (let deleted = 0, overwrites = 0; ;) {

@@ -10,7 +10,7 @@ import {
   type Holders,
   type Holdings,
   fetchStreamContents,
-  type Part,
+  type ErasurePart,
   partsOf,
 } from './erase-parts.ts';
 import { effectsOnReceivers } from './receivers.ts';
@@ -161,7 +161,7 @@ function describe(holders: Holders, { stream, ops, deadLetters, machines, kinds,
 
 /** Names each part when it is gone. A failure names all that are left. Returns where erased bytes remain in files. */
 async function eraseAll({ json }: Call, holders: Holders, found: Found, report: Progress): Promise<string[]> {
-  const steps: { readonly stream: string; readonly part: Part }[] = [];
+  const steps: { readonly stream: string; readonly part: ErasurePart }[] = [];
   const oldBytes = new Set<string>();
   const onOldBytes = (reason: string) => oldBytes.add(`erased, but a file still has the old bytes: ${reason}`);
   for (const { stream, isKnown } of found) {

@@ -1,14 +1,14 @@
 import { measuredFields, type WrittenTotal } from '@tidemark/tables';
-import { type Field, type JsonValue, memberField, parseField, readJson } from '@tidemark/wire';
+import { type RecordField, type JsonValue, memberField, parseField, readJson } from '@tidemark/wire';
 import { propertiesOf, type Schema, type Table, typesIn } from '../ingest/table.ts';
 import { usage } from '../kit/terminal.ts';
 
 export const TYPES = ['text', 'boolean', 'integer', 'decimal', 'time', 'double'] as const;
 export type Type = (typeof TYPES)[number];
 
-export interface Column {
+export interface ExportColumn {
   readonly name: string;
-  readonly field: Field;
+  readonly field: RecordField;
   readonly type: Type;
   /** The zone of times without an offset, as in the total that groups by this field. Default UTC. */
   readonly zone?: string | undefined;
@@ -16,7 +16,7 @@ export interface Column {
   readonly isRequested?: true;
 }
 
-type Unnamed = Omit<Column, 'name'>;
+type Unnamed = Omit<ExportColumn, 'name'>;
 
 /** Every row ends with these. */
 export const OWN_COLUMNS = {
@@ -37,9 +37,9 @@ export function parseColumns(list: string | undefined): Unnamed[] {
 }
 
 /** The columns of the schema, of the totals, and those requested. A later source decides the type of a field. */
-export function columnsOf(table: Pick<Table, 'schema' | 'totals'>, requested: readonly Unnamed[]): Column[] {
+export function columnsOf(table: Pick<Table, 'schema' | 'totals'>, requested: readonly Unnamed[]): ExportColumn[] {
   const columns = new Map<string, Unnamed>();
-  const known = ({ path }: Field) => columns.get(JSON.stringify(path));
+  const known = ({ path }: RecordField) => columns.get(JSON.stringify(path));
   const set = (one: Unnamed) => columns.set(JSON.stringify(one.field.path), { ...known(one.field), ...one });
   for (const [name, parts] of propertiesOf(table.schema)) set({ field: memberField(name), type: typeOf(parts) });
   for (const total of Object.values(table.totals ?? {}) as WrittenTotal[]) {
@@ -73,8 +73,8 @@ function typeOf(parts: readonly Schema[]): Type {
 }
 
 /** Describes the columns that `others` lacks, or has with another type. */
-export function lackedBy(others: readonly Column[], columns: readonly Column[]): string[] {
-  const keyOf = ({ field, type, zone = 'UTC' }: Column) => JSON.stringify([field.path, type, zone]);
+export function lackedBy(others: readonly ExportColumn[], columns: readonly ExportColumn[]): string[] {
+  const keyOf = ({ field, type, zone = 'UTC' }: ExportColumn) => JSON.stringify([field.path, type, zone]);
   const keys = new Set(others.map(keyOf));
   const lacked = columns.filter((column) => !keys.has(keyOf(column)));
   return lacked.map(({ field, type, zone }) => `${field.text}:${type}${zone ? ` (${zone})` : ''}`);

@@ -16,8 +16,8 @@ interface DuckDb {
   readonly DuckDBTimestampTZValue: { timezoneOffsetInMinutes: number };
 }
 type Closable = { closeSync(): void };
-type Connection = Closable & { run(sql: string): Promise<Result> };
-export type Result = { deduplicatedColumnNames(): string[]; yieldRows(): AsyncIterable<unknown[][]> };
+type Connection = Closable & { run(sql: string): Promise<SqlResult> };
+export type SqlResult = { deduplicatedColumnNames(): string[]; yieldRows(): AsyncIterable<unknown[][]> };
 
 /** Looks in the user's cache, which serves a checkout and any kind of installation, and then beside Tidemark. */
 export function loadDuckDb(): DuckDb {

@@ -8,7 +8,7 @@ import { streamRoute } from '../kit/api.ts';
 import { type Call, type Command, wholeOption } from '../kit/command.ts';
 import { ENDPOINT_OPTION, hasConditionalWrites } from '../kit/place.ts';
 import { complain, Problem, say, sayJson, usage, withProgress } from '../kit/terminal.ts';
-import { type Column, columnsOf, lackedBy, parseColumns, TYPES } from './columns.ts';
+import { type ExportColumn, columnsOf, lackedBy, parseColumns, TYPES } from './columns.ts';
 import { formatCounts, warnOf, withExport } from './files.ts';
 import { previewColumns } from './preview.ts';
 import type { StreamExport } from './stream-export.ts';
@@ -103,7 +103,7 @@ function sayResult({ json }: Call, part: StreamExport): void {
   if (footer) warnOf(footer);
 }
 
-function warnOfChanges(stored: readonly Column[], wanted: readonly Column[]): void {
+function warnOfChanges(stored: readonly ExportColumn[], wanted: readonly ExportColumn[]): void {
   const [added, dropped] = [lackedBy(stored, wanted), lackedBy(wanted, stored)];
   const changes = [...added.map((one) => `lack ${one}`), ...dropped.map((one) => `still have ${one}`)].join(', ');
   if (changes) complain(`warning: the files ${changes}; to change their columns, export to a new place`);

@@ -3,18 +3,18 @@
 import type { Archive } from '@tidemark/archive';
 import { withPlace } from '../kit/place.ts';
 import { complain, messageOf, Problem } from '../kit/terminal.ts';
-import type { Column } from './columns.ts';
+import type { ExportColumn } from './columns.ts';
 
 export const FOOTER_KEY = 'tidemark.export.1';
 
 export type Counts = readonly (readonly [column: string, values: number])[];
 
 /** Stored in each file. Seqs are decimal texts. Counts include the stream's earlier files. */
-export interface Footer {
+export interface ParquetFooter {
   readonly stream: string;
   /** The table's own stream, which differs from `stream` in a partition. */
   readonly table: string;
-  readonly columns: readonly Column[];
+  readonly columns: readonly ExportColumn[];
   /** The last op that was read. Another log may have the same id at this seq, but not the same arrival. */
   readonly last: { readonly seq: string; readonly opId: string; readonly wallClock: string };
   readonly erasedThrough: string;
@@ -39,7 +39,7 @@ export function withExport(text: string, endpoint: string | undefined, work: (pl
 }
 
 /** Reads nothing else of the file. Throws if it is damaged, or belongs to another stream. */
-export async function readFooter(place: Archive, stream: string, name: string): Promise<Footer> {
+export async function readFooter(place: Archive, stream: string, name: string): Promise<ParquetFooter> {
   const { parquetMetadata } = await import('hyparquet');
   const file = `${stream}/${name}`;
   const end = await place.tail(file, 8);
@@ -47,7 +47,7 @@ export async function readFooter(place: Archive, stream: string, name: string): 
   try {
     const entry = parquetMetadata(bytes ?? new Uint8Array()).key_value_metadata?.find(({ key }) => key === FOOTER_KEY);
     if (!entry?.value) throw new Error('another program or a newer Tidemark wrote it');
-    const footer = JSON.parse(entry.value) as Footer;
+    const footer = JSON.parse(entry.value) as ParquetFooter;
     if (footer.stream !== stream) throw new Error(`it has the events of ${footer.stream}`);
     if (fileAfter(BigInt(footer.last.seq)) <= name) throw new Error('it was renamed');
     return footer;
@@ -58,7 +58,7 @@ export async function readFooter(place: Archive, stream: string, name: string): 
 }
 
 /** Returns the problem if files before the last one were removed or added. */
-export function miscount({ stream, files }: Footer, names: readonly string[]): string | null {
+export function miscount({ stream, files }: ParquetFooter, names: readonly string[]): string | null {
   const found = names.filter((name) => name.endsWith('.parquet')).length;
   return found === files ? null : `${stream} has ${found} Parquet files, but ${files} were exported`;
 }
@@ -66,7 +66,7 @@ export function miscount({ stream, files }: Footer, names: readonly string[]): s
 export const formatCounts = (counts: Counts): string =>
   counts.map(([column, values]) => `${column} (${values})`).join(', ');
 
-export function warnOf({ stream, unfit, gaps }: Footer): void {
+export function warnOf({ stream, unfit, gaps }: ParquetFooter): void {
   const fix = 'see _unfit and _record; to fill them, export to a new place, if necessary with other types in --columns';
   if (unfit.length > 0)
     complain(`warning: ${stream}: values that do not fit are null in ${formatCounts(unfit)}; ${fix}`);

@@ -5,8 +5,8 @@ import { amountOf } from '@tidemark/fold/decimal';
 import { Periods } from '@tidemark/fold/periods';
 import { findIn, JsonNumber, type JsonValue, type Op } from '@tidemark/wire';
 import { textOf } from '../reading/rows.ts';
-import { type Column, OWN_COLUMNS, parseRecord, type Type } from './columns.ts';
-import { type Footer, FOOTER_KEY } from './files.ts';
+import { type ExportColumn, OWN_COLUMNS, parseRecord, type Type } from './columns.ts';
+import { type ParquetFooter, FOOTER_KEY } from './files.ts';
 
 type Cell = string | Buffer | boolean | bigint | number | null;
 
@@ -34,13 +34,13 @@ export class ParquetFile {
   readonly unfit: Map<string, number>;
   /** The same for decimals that were rounded. */
   readonly rounded: Map<string, number>;
-  readonly #columns: readonly (Column & { readonly periods: Periods; readonly onRounded: () => void })[];
+  readonly #columns: readonly (ExportColumn & { readonly periods: Periods; readonly onRounded: () => void })[];
   readonly #bytes = new ByteWriter();
   readonly #writer: ParquetWriter;
   /** The events of a request share their arrival. */
   #arrival: { readonly text: string; readonly cell: Cell } = { text: '', cell: null };
 
-  constructor(columns: readonly Column[], previous: Footer | null) {
+  constructor(columns: readonly ExportColumn[], previous: ParquetFooter | null) {
     this.unfit = new Map(previous?.unfit);
     this.rounded = new Map(previous?.rounded);
     this.#columns = columns.map((column) => ({
@@ -68,7 +68,7 @@ export class ParquetFile {
     this.rows += rows.length;
   }
 
-  async finish(footer: Footer): Promise<Uint8Array> {
+  async finish(footer: ParquetFooter): Promise<Uint8Array> {
     this.#writer.kvMetadata = [{ key: FOOTER_KEY, value: JSON.stringify(footer) }];
     await this.#writer.finish();
     return this.#bytes.getBytes();

@@ -1,7 +1,7 @@
 import { findIn, JsonNumber, type JsonValue, readTime } from '@tidemark/wire';
 import { quoted } from '@tidemark/wire/checks';
 import { tableLines } from '../kit/terminal.ts';
-import { type Column, OWN_COLUMNS, parseRecord } from './columns.ts';
+import { type ExportColumn, OWN_COLUMNS, parseRecord } from './columns.ts';
 
 const REASONS = {
   time: 'holds times, which SQL would compare as text',
@@ -12,7 +12,7 @@ const REASONS = {
  * The lines that introduce a new export: its columns, and types that suit the first records better. These are only
  * suggested, because a later value that does not fit would become null.
  */
-export function previewColumns(columns: readonly Column[], records: readonly (string | null)[]): string[] {
+export function previewColumns(columns: readonly ExportColumn[], records: readonly (string | null)[]): string[] {
   const sample = records.map((text) => parseRecord(text) ?? null);
   const advised = columns.map((column) => ({ ...column, better: suggestType(column, sample) }));
   const rows = advised.map(({ name, type, better }) => [name, type, better ? REASONS[better] : '']);
@@ -27,7 +27,10 @@ export function previewColumns(columns: readonly Column[], records: readonly (st
   return [...lines, `  to change these types, export to a new place with --columns ${quoted(list)}`];
 }
 
-function suggestType({ field, type, isRequested }: Column, sample: readonly JsonValue[]): keyof typeof REASONS | null {
+function suggestType(
+  { field, type, isRequested }: ExportColumn,
+  sample: readonly JsonValue[],
+): keyof typeof REASONS | null {
   if (isRequested) return null;
   const values = sample.flatMap((record) => {
     const found = findIn(record, field);

@@ -7,8 +7,8 @@ import { complain, EXIT, flush, Problem, sayAll, sayRaw, usage, withProgress } f
 import { csvCell } from '../reading/csv.ts';
 import { Grid } from '../reading/grid.ts';
 import { pointerTo } from '../reading/rows.ts';
-import { jsonOf, loadDuckDb, type Result, withViews } from './duckdb.ts';
-import { type Footer, isFinished, miscount, readFooter, warnOf, withExport } from './files.ts';
+import { jsonOf, loadDuckDb, type SqlResult, withViews } from './duckdb.ts';
+import { type ParquetFooter, isFinished, miscount, readFooter, warnOf, withExport } from './files.ts';
 
 export const sql: Command = {
   summary: 'query an exported folder with DuckDB',
@@ -41,7 +41,7 @@ async function run(call: Call): Promise<void> {
 
 /** The files of each view. Footers say to which table a stream belongs; the names of folders prove nothing. */
 async function viewsOf(place: Archive): Promise<Map<string, string[]>> {
-  const streams: (Footer & { readonly paths: string[] })[] = [];
+  const streams: (ParquetFooter & { readonly paths: string[] })[] = [];
   for (const stream of (await place.folders()).filter((name) => name.includes('.'))) {
     const last = (await place.files(stream)).findLast(isFinished);
     if (last === undefined) continue;
@@ -76,7 +76,7 @@ async function viewsOf(place: Archive): Promise<Map<string, string[]>> {
   return views;
 }
 
-async function print({ json, flags }: Call, result: Result): Promise<void> {
+async function print({ json, flags }: Call, result: SqlResult): Promise<void> {
   const names = result.deduplicatedColumnNames();
   const grid = new Grid(process.stdout.isTTY ? process.stdout.columns || 80 : Infinity, 'total');
   // The quotes tell the empty text from null.

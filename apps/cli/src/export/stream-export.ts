@@ -7,8 +7,8 @@ import type { StreamEnds } from '@tidemark/wire/responses';
 import { type Api, segment, streamRoute } from '../kit/api.ts';
 import { complain, EXIT, Problem, type Progress } from '../kit/terminal.ts';
 import { seqsOf } from '../reading/op-lines.ts';
-import type { Column } from './columns.ts';
-import { type Counts, fileAfter, type Footer, isFinished, miscount, readFooter } from './files.ts';
+import type { ExportColumn } from './columns.ts';
+import { type Counts, fileAfter, type ParquetFooter, isFinished, miscount, readFooter } from './files.ts';
 import { ParquetFile } from './parquet.ts';
 
 const PAGE_OPS = 10_000;
@@ -36,14 +36,14 @@ interface Job {
 export class StreamExport {
   readonly stream: string;
   /** The footer of the last file. */
-  footer: Footer | null = null;
+  footer: ParquetFooter | null = null;
   /** Events that this process has written. */
   added = 0;
   /** The relay has granted no hold, because its log has no retention. */
   lacksRetention = false;
   readonly #job: Job;
   readonly #kind: string;
-  #footerBeforeRun: Footer | null = null;
+  #footerBeforeRun: ParquetFooter | null = null;
   /** `history` changes with each erasure and restore. */
   #log = { head: 0n, floor: 0n, erased: 0n, history: '' };
 
@@ -104,7 +104,7 @@ export class StreamExport {
   }
 
   /** Writes files up to the head that `sync` found. `columns` apply unless the stream has a file. */
-  async run(columns: readonly Column[]): Promise<void> {
+  async run(columns: readonly ExportColumn[]): Promise<void> {
     this.#footerBeforeRun = this.footer;
     const conflicts = new Map<string, number>();
     for (const { head } = this.#log; this.through < head; await this.sync()) {
@@ -169,7 +169,7 @@ export class StreamExport {
     return names.filter((name) => !removed.has(name));
   }
 
-  async #lastFooter(names: readonly string[], rewinds: boolean): Promise<Footer | null> {
+  async #lastFooter(names: readonly string[], rewinds: boolean): Promise<ParquetFooter | null> {
     const { place } = this.#job;
     const foreign = names.find((name) => name.endsWith('.parquet') && !isFinished(name));
     if (foreign) throw new Problem(`${this.stream}/${foreign} does not belong in ${place.where}: move it away`);
@@ -185,7 +185,7 @@ export class StreamExport {
   }
 
   /** EXP-4. If retention has deleted the last exported op, only a loss that the relay reports can be seen. */
-  async #disagreement({ last }: Footer): Promise<string | null> {
+  async #disagreement({ last }: ParquetFooter): Promise<string | null> {
     const seq = BigInt(last.seq);
     const page = await this.#pull(seq - 1n, 1);
     const op = page?.next === seq ? page.ops[0] : undefined;
@@ -212,12 +212,12 @@ export class StreamExport {
   }
 
   /** Null if there is no further op, or the log has changed meanwhile. */
-  async #nextFile(columns: readonly Column[], head: bigint): Promise<{ bytes: Uint8Array; rows: number } | null> {
+  async #nextFile(columns: readonly ExportColumn[], head: bigint): Promise<{ bytes: Uint8Array; rows: number } | null> {
     const [{ api, table, rowsMax, report }, { stream }] = [this.#job, this];
     const { files = 0, events = 0 } = this.footer ?? {};
     const file = new ParquetFile(columns, this.footer);
     let [cursor, gaps] = [this.through, this.footer?.gaps ?? 0];
-    let last: Footer['last'] | undefined;
+    let last: ParquetFooter['last'] | undefined;
     let ahead: Promise<Page | null> | undefined;
     while (cursor < head && file.rows < rowsMax && file.recordBytes < RECORD_BYTES_MAX) {
       report(`${stream}: ${events + file.rows} events, seq ${cursor} of ${head}`);

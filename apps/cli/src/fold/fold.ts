@@ -11,11 +11,11 @@ import type {
   WorkerStatus,
 } from '@tidemark/wire/responses';
 import { type Api, forEach, sayEach, streamRoute, type Read } from '../kit/api.ts';
-import type { Call, Group } from '../kit/command.ts';
+import type { Call, CommandGroup } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { Problem, say, sayJson, usage } from '../kit/terminal.ts';
 
-export const fold: Group = {
+export const fold: CommandGroup = {
   summary: 'inspect watermarks, holes and parked ops; retry, drop and rebuild',
   options: targetOptions('fold'),
   notes: ['Any worker on the same views can execute these commands.'],

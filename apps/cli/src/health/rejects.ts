@@ -1,6 +1,6 @@
 import { parseReject, tableOfRejects } from '@tidemark/tables';
 import { parseStreamName } from '@tidemark/wire';
-import type { Rejects } from '@tidemark/wire/checks';
+import type { RejectsFacts } from '@tidemark/wire/checks';
 import type { PulledOps, StreamEnds } from '@tidemark/wire/responses';
 import { type Api, segment, streamRoute, type Read } from '../kit/api.ts';
 import { EXIT, Problem } from '../kit/terminal.ts';
@@ -17,8 +17,8 @@ export async function rejectsIn(
   relay: Api,
   streams: readonly { readonly stream: string }[],
   observed: () => Promise<readonly Read<StreamEnds>[] | null>,
-): Promise<Rejects[]> {
-  const found: Rejects[] = [];
+): Promise<RejectsFacts[]> {
+  const found: RejectsFacts[] = [];
   const unread: string[] = [];
   for (const { stream } of streams) {
     if (tableOfRejects(parseStreamName(stream)?.table ?? '') === null) continue;
@@ -41,7 +41,7 @@ export async function rejectsIn(
  * Returns nothing if the stream is empty or its last op is not a reject, since a table without a sender may have such a
  * name.
  */
-async function read(relay: Api, stream: string): Promise<Rejects[]> {
+async function read(relay: Api, stream: string): Promise<RejectsFacts[]> {
   const ends = await relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
   const count = countOf(ends);
   if (count === 0n) return [];

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { compareUtf8 } from '@tidemark/kernel';
-import { type Stall, STALL_MS, type StreamFacts } from '@tidemark/wire/checks';
+import { type StalledStream, STALL_MS, type StreamFacts } from '@tidemark/wire/checks';
 import type { FoldedStream, Lag, Paged, WorkerStatus } from '@tidemark/wire/responses';
 import { type Api, type Read, segment } from '../kit/api.ts';
 import type { Progress } from '../kit/terminal.ts';
@@ -26,7 +26,7 @@ export async function findStalls(
   first: FirstLook,
   report: Progress,
   pause: (ms: number) => Promise<unknown> = sleep,
-): Promise<Stall[]> {
+): Promise<StalledStream[]> {
   const before = new Map(first.marks.map((mark) => [mark.stream, mark]));
   let stalls = findSuspects(first, before);
   for (let waitedMs = 0; stalls.length > 0 && waitedMs < STALL_MS;) {
@@ -35,7 +35,7 @@ export async function findStalls(
     await pause(pauseMs);
     waitedMs += pauseMs;
     const now = await fetchMarks(fold, stalls);
-    const hasMoved = ({ stream }: Stall) => progressOf(now.get(stream)) !== progressOf(before.get(stream));
+    const hasMoved = ({ stream }: StalledStream) => progressOf(now.get(stream)) !== progressOf(before.get(stream));
     // Rebuilds take turns, so one of many can wait long.
     const areRebuildsMoving = stalls.some((stall) => stall.waiting === 'rebuild' && hasMoved(stall));
     stalls = stalls.filter((stall) => !hasMoved(stall) && !(stall.waiting === 'rebuild' && areRebuildsMoving));
@@ -44,13 +44,13 @@ export async function findStalls(
 }
 
 /** Leaves out what the worker has explained already. */
-function findSuspects({ streams, worker }: FirstLook, marks: ReadonlyMap<string, Mark>): Stall[] {
+function findSuspects({ streams, worker }: FirstLook, marks: ReadonlyMap<string, Mark>): StalledStream[] {
   if (worker.feed_fault !== null) return [];
   const stuck = new Set(worker.stuck.map(({ stream }) => stream));
   const heldBack = new Set(
     [...marks.values()].filter(({ build }) => build?.lacking_ops).map((mark) => mark.table ?? mark.stream),
   );
-  return streams.flatMap(({ stream, lag }): Stall[] => {
+  return streams.flatMap(({ stream, lag }): StalledStream[] => {
     const mark = marks.get(stream);
     if (stuck.has(stream) || (mark === undefined && worker.refused > 0)) return [];
     if (lag === null || lag > 0n) return [{ stream, waiting: 'ops' }];
@@ -58,7 +58,10 @@ function findSuspects({ streams, worker }: FirstLook, marks: ReadonlyMap<string,
   });
 }
 
-async function fetchMarks(fold: Pick<Api, 'request' | 'list'>, stalls: readonly Stall[]): Promise<Map<string, Mark>> {
+async function fetchMarks(
+  fold: Pick<Api, 'request' | 'list'>,
+  stalls: readonly StalledStream[],
+): Promise<Map<string, Mark>> {
   const marks = new Map<string, Mark>();
   if (stalls.length > SINGLE_READS_MAX) {
     const last = stalls.map(({ stream }) => stream).reduce((a, b) => (compareUtf8(a, b) > 0 ? a : b));
@@ -81,8 +84,8 @@ function progressOf(mark: Mark | undefined): string {
 }
 
 /** Burned seqs at the end of a stream look like lag in the list until the next sweep, but no op waits there. */
-async function withoutBurned(fold: Pick<Api, 'request'>, stalls: readonly Stall[]): Promise<Stall[]> {
-  const real: Stall[] = [];
+async function withoutBurned(fold: Pick<Api, 'request'>, stalls: readonly StalledStream[]): Promise<StalledStream[]> {
+  const real: StalledStream[] = [];
   for (const stall of stalls) {
     const isUnproved = stall.waiting === 'ops' && real.length < SINGLE_READS_MAX;
     const lag = isUnproved ? await fold.request<Lag>('GET', `/v1/fold/lag/${segment(stall.stream)}`) : null;

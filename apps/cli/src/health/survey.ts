@@ -1,7 +1,7 @@
 import { compareUtf8, highest } from '@tidemark/kernel';
 import type { TablesReport } from '@tidemark/tables';
 import { layoutName, parsePartitionName } from '@tidemark/wire';
-import type { Rejects, Stall, StreamFacts } from '@tidemark/wire/checks';
+import type { RejectsFacts, StalledStream, StreamFacts } from '@tidemark/wire/checks';
 import type {
   ConsumerStatus,
   FoldedStream,
@@ -33,8 +33,8 @@ export interface Survey {
   /** Set if there are more streams than were read. `streams` and `rejects` are then incomplete. */
   readonly has_more_streams?: true;
   readonly worker: Read<WorkerStatus> | null;
-  readonly stalls?: readonly Stall[] | null;
-  readonly rejects: readonly Rejects[] | null;
+  readonly stalls?: readonly StalledStream[] | null;
+  readonly rejects: readonly RejectsFacts[] | null;
   /** What each service makes of the folder of tables. */
   readonly table_files: Readonly<Record<'ingest' | 'fold', TablesReport | null>>;
   /** Events that a bill may overlook. */

@@ -1,12 +1,12 @@
 import { aTotal, field } from '@tidemark/fold/testing';
 import { Total } from '@tidemark/fold/total';
-import type { Decimal } from '../input/csv/cells.ts';
+import type { DecimalNotation } from '../input/csv/cells.ts';
 import { Amounts } from './amounts.ts';
 
 const like = expect.stringMatching;
 
 /** Returns each amount as it is posted. An error begins with what it refuses. */
-function read(values: string[], decimal?: Decimal, { where = '{}', id = 'id' } = {}): string[] {
+function read(values: string[], decimal?: DecimalNotation, { where = '{}', id = 'id' } = {}): string[] {
   const total = new Total(aTotal('usage', { sum: ['/a/cost'], where }));
   const amounts = new Amounts([total], [field(id)], new Map(), decimal);
   return values.map((cost) => {
@@ -15,7 +15,7 @@ function read(values: string[], decimal?: Decimal, { where = '{}', id = 'id' } =
   });
 }
 
-test.each<[string, Decimal, string]>([
+test.each<[string, DecimalNotation, string]>([
   ['$1.50', 'plain', '1.50'],
   ['-$0.25', 'plain', '-0.25'],
   ['$-0.25', 'plain', '-0.25'],
@@ -36,12 +36,15 @@ test.each<[string, Decimal, string]>([
   expect(read([value], decimal)).toEqual([plain]);
 });
 
-test.each<Decimal>(['plain', 'unsure', 'point', 'comma'])('with the mark %s, readable texts and words stay', (mark) => {
-  const values = ['+5', '.5', '007', '1.50', 'Included', ''];
-  expect(read(values, mark)).toEqual(values);
-});
+test.each<DecimalNotation>(['plain', 'unsure', 'point', 'comma'])(
+  'with the mark %s, readable texts and words stay',
+  (mark) => {
+    const values = ['+5', '.5', '007', '1.50', 'Included', ''];
+    expect(read(values, mark)).toEqual(values);
+  },
+);
 
-test.each<[string[], Decimal, RegExp]>([
+test.each<[string[], DecimalNotation, RegExp]>([
   [['1,50'], 'plain', /^file: .*give --decimal comma$/],
   [['1,50'], 'point', /^file: .*give --decimal comma$/],
   [['1,250'], 'plain', /^file: .*may mean 1250: if so, give --decimal point, and otherwise --decimal comma$/],

@@ -2,16 +2,16 @@ import { isDeepStrictEqual } from 'node:util';
 import { amountOf, decimalText } from '@tidemark/fold/decimal';
 import type { Total } from '@tidemark/fold/total';
 import { recordMeets } from '@tidemark/views';
-import { type Field, JsonNumber, jsonSpan, readJson } from '@tidemark/wire';
-import { type Decimal, findDecimalMarks, isAmbiguous, parseNumber } from '../input/csv/cells.ts';
-import type { Column } from '../input/csv/columns.ts';
-import type { Entry } from '../input/input.ts';
+import { type RecordField, JsonNumber, jsonSpan, readJson } from '@tidemark/wire';
+import { type DecimalNotation, findDecimalMarks, isAmbiguous, parseNumber } from '../input/csv/cells.ts';
+import type { CsvColumn } from '../input/csv/columns.ts';
+import type { InputEntry } from '../input/input.ts';
 import { splitMoney } from '../input/money.ts';
 import { describeValue, otherConditions } from './times.ts';
 
 /** A field that totals measure, and what the file has had in it so far. */
 interface AmountField {
-  readonly field: Field;
+  readonly field: RecordField;
   readonly totals: readonly Total[];
   readonly isId: boolean;
   /** Whether it is a CSV column of numbers. Other amounts stay text, which their schema may demand. */
@@ -32,14 +32,14 @@ type Parsed = { readonly plain: string } | { readonly error: string; readonly co
 export class Amounts {
   readonly #fields: readonly AmountField[];
   readonly #currencies: Map<string, string>;
-  #decimal: Decimal;
+  #decimal: DecimalNotation;
 
   /** `currencies` records the first currency of each field. All files of an import share it. */
   constructor(
     totals: readonly Total[],
-    ids: readonly Field[],
+    ids: readonly RecordField[],
     currencies: Map<string, string>,
-    decimal: Decimal = 'plain',
+    decimal: DecimalNotation = 'plain',
   ) {
     const uses = totals.flatMap((total) => total.measures.map(({ field }) => ({ total, field })));
     const usesByField = Map.groupBy(uses, ({ field }) => JSON.stringify(field.path));
@@ -61,7 +61,7 @@ export class Amounts {
   }
 
   /** Call this with the header of a CSV file. */
-  useColumns(columns: readonly Column[], decimal: Decimal): void {
+  useColumns(columns: readonly CsvColumn[], decimal: DecimalNotation): void {
     this.#decimal = decimal;
     for (const amount of this.#fields) {
       const column = columns.find(({ name }) => isDeepStrictEqual([name], amount.field.path));
@@ -69,7 +69,7 @@ export class Amounts {
     }
   }
 
-  rewrite(entry: Entry): Entry {
+  rewrite(entry: InputEntry): InputEntry {
     if ('error' in entry) return entry;
     let { text } = entry;
     for (const amount of this.#fields) {
@@ -136,7 +136,7 @@ export class Amounts {
 
 const PART_OF_ID = 'which cannot be rewritten because it is part of the id: write it like 1234.5, or choose another id';
 
-function isCounted(text: string, total: Total, field: Field): boolean {
+function isCounted(text: string, total: Total, field: RecordField): boolean {
   return total.where.length === 0 || recordMeets(readJson(text), otherConditions(total, field));
 }
 

@@ -1,6 +1,6 @@
 import { INGEST_BODY_BYTES_MAX } from '@tidemark/kernel';
 import {
-  type Field,
+  type RecordField,
   findIn,
   idText,
   JsonObject,
@@ -10,7 +10,7 @@ import {
   writeJson,
 } from '@tidemark/wire';
 import type { HeaderOptions } from '../input/csv/header.ts';
-import type { Entry, Readable, Unreadable } from '../input/input.ts';
+import type { InputEntry, Readable, Unreadable } from '../input/input.ts';
 import { usage } from '../kit/terminal.ts';
 import { WHOLE_ROW } from './row-ids.ts';
 import type { Table } from './table.ts';
@@ -30,11 +30,11 @@ export class Ids {
   readonly columns: HeaderOptions;
   /** Whether the entries need a `rowId`. */
   readonly isWholeRow: boolean;
-  readonly #own: readonly Field[];
+  readonly #own: readonly RecordField[];
   /**
    * The value of `--id`, read both as one name and as a list. Null if there is none, or it names the table's own id.
    */
-  readonly #given: { readonly whole: Field; readonly parts: readonly Field[] } | null;
+  readonly #given: { readonly whole: RecordField; readonly parts: readonly RecordField[] } | null;
   readonly #allowMissing: boolean;
   /** False if the table ignores ids, so that no record has one. */
   readonly #dedupes: boolean;
@@ -66,12 +66,12 @@ export class Ids {
   }
 
   /** The fields from which the id is taken. */
-  get fields(): readonly Field[] {
+  get fields(): readonly RecordField[] {
     if (!this.#dedupes) return [];
     return this.#given?.parts ?? this.#own;
   }
 
-  check(entry: Entry): Checked {
+  check(entry: InputEntry): Checked {
     if ('error' in entry) return entry;
     const { line, text } = entry;
     if (Buffer.byteLength(text) >= INGEST_BODY_BYTES_MAX) return { line, error: 'the record is longer than 16 MiB' };
@@ -113,13 +113,13 @@ export class Ids {
   }
 
   /** The name of one member may contain a comma. */
-  #fieldsFor(record: JsonObject): readonly Field[] {
+  #fieldsFor(record: JsonObject): readonly RecordField[] {
     if (this.#given === null) return this.#own;
     const { whole, parts } = this.#given;
     return findIn(record, whole).kind === 'absent' ? parts : [whole];
   }
 
-  #noScalar(field: Field, value: JsonValue, reason: string): string {
+  #noScalar(field: RecordField, value: JsonValue, reason: string): string {
     const inner = pointerOf([...field.path, ...pathToScalar(value)]);
     const cure =
       this.#given === null ? `"id_field": ${JSON.stringify(inner)} in the file of the table` : `--id '${inner}'`;
@@ -133,7 +133,7 @@ function checkOptionsWithoutDedupe({ name }: Table, given: string | undefined, a
   if (!allowMissing) throw usage(`${problem}; nothing was stored: give --allow-missing-ids`);
 }
 
-function fieldOf(text: string): Field {
+function fieldOf(text: string): RecordField {
   const field = parseField(text);
   if (field === null)
     throw usage(`--id: ${JSON.stringify(text)} is neither a name nor a JSON pointer such as /order/id`);
@@ -144,7 +144,7 @@ function fieldOf(text: string): Field {
 const joined = (texts: readonly string[]): string => (texts.length === 1 ? texts[0]! : JSON.stringify(texts));
 
 /** If a member is given twice, the last one counts, as elsewhere. The service refuses such a member as an id field. */
-function valueAt(record: JsonValue, { path }: Field): JsonValue {
+function valueAt(record: JsonValue, { path }: RecordField): JsonValue {
   let value: JsonValue | undefined = record;
   for (const step of path) {
     if (value instanceof JsonObject) value = value.members.get(step);
@@ -171,7 +171,7 @@ function pathToScalar(value: JsonValue): string[] {
 const pointerOf = (path: readonly string[]): string =>
   path.map((step) => `/${step.replaceAll('~', '~0').replaceAll('/', '~1')}`).join('');
 
-function cureOfMissing(record: JsonObject, { text }: Field): string {
+function cureOfMissing(record: JsonObject, { text }: RecordField): string {
   const path = text
     .replace(/^\$?\./, '')
     .replace(/\[(\d+)\]/g, '.$1')

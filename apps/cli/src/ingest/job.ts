@@ -9,10 +9,10 @@ import { type Call, wholeOption } from '../kit/command.ts';
 import { complain, type Progress, usage } from '../kit/terminal.ts';
 import type { Report } from './report.ts';
 import { findTable, type Table } from './table.ts';
-import { isCsv, type Reading, Upload, type UploadOptions } from './upload.ts';
+import { isCsv, type InputOptions, Upload, type UploadOptions } from './upload.ts';
 
 /** The checked options of an import, and its table. */
-export interface Job {
+export interface ImportJob {
   readonly call: Call;
   readonly target: Target;
   readonly stream: string;
@@ -22,7 +22,7 @@ export interface Job {
   /** The columns by which the `where` of a total selects records. */
   readonly filters: readonly string[];
   readonly inputs: readonly Input[];
-  readonly reading: Reading;
+  readonly reading: InputOptions;
   readonly dates: DateOrder | undefined;
   readonly fromLine: number;
   readonly isDryRun: boolean;
@@ -31,10 +31,10 @@ export interface Job {
 /** An input, and how it is read. */
 export interface CheckedInput {
   readonly input: Input;
-  readonly reading: Reading;
+  readonly reading: InputOptions;
 }
 
-export async function prepareJob(call: Call): Promise<Job> {
+export async function prepareJob(call: Call): Promise<ImportJob> {
   const { args, values, flags } = call;
   const dates = DATE_ORDERS.find((order) => order === values.dates);
   if (dates !== values.dates) throw usage('--dates: must be mdy, dmy or ymd, for the order of day, month and year');
@@ -57,7 +57,7 @@ export async function prepareJob(call: Call): Promise<Job> {
   return { call, target, stream, table, totals, hasAmounts, filters, inputs, reading, dates, fromLine, isDryRun };
 }
 
-export async function createUpload(job: Job, report: Report, overrides: Partial<UploadOptions>): Promise<Upload> {
+export async function createUpload(job: ImportJob, report: Report, overrides: Partial<UploadOptions>): Promise<Upload> {
   const { call, target, table, totals, dates } = job;
   const { decimal } = job.reading;
   const options: UploadOptions = {
@@ -91,10 +91,10 @@ export async function createUpload(job: Job, report: Report, overrides: Partial<
 }
 
 /** Decides how each file is read, before anything is stored or erased. A pipe cannot be read ahead. */
-export async function checkInputs(job: Job, upload: Upload, progress: Progress): Promise<CheckedInput[]> {
+export async function checkInputs(job: ImportJob, upload: Upload, progress: Progress): Promise<CheckedInput[]> {
   const hasNotation =
     job.dates !== undefined || upload.times?.mayInferDates || job.hasAmounts || job.filters.length > 0;
-  const check = async (input: Input, given: Reading): Promise<CheckedInput> => {
+  const check = async (input: Input, given: InputOptions): Promise<CheckedInput> => {
     const reading = hasNotation && input.isFile ? await upload.checkNotation(input, given, progress) : given;
     if (reading.decimal !== given.decimal)
       complain(`${input.name}: note: its numbers fit only --decimal ${reading.decimal}, and are read that way`);
@@ -109,7 +109,7 @@ export async function checkInputs(job: Job, upload: Upload, progress: Progress):
   return checked;
 }
 
-function parseReading({ values }: Call, inputs: readonly Input[]): Reading {
+function parseReading({ values }: Call, inputs: readonly Input[]): InputOptions {
   const { format, encoding, numbers, decimal } = values;
   if (!/^(json|jsonl|ndjson|csv|tsv)$/.test(format ?? 'json')) throw usage('--format: must be json or csv');
   if (decimal !== undefined && decimal !== 'comma' && decimal !== 'point')

@@ -1,10 +1,10 @@
 import { type JsonValue, writeJson } from '@tidemark/wire';
-import type { Column } from '../input/csv/columns.ts';
+import type { CsvColumn } from '../input/csv/columns.ts';
 import { NO_OBJECT } from '../input/json-records.ts';
 import { complain, say, sayJson, sayTable, shortened } from '../kit/terminal.ts';
 import type { Gaps } from './gaps.ts';
 import type { Table } from './table.ts';
-import { type Failure, FIRSTS_MAX, type Place, type Upload } from './upload.ts';
+import { type ImportFailure, FIRSTS_MAX, type Place, type Upload } from './upload.ts';
 
 const FAILURES_SHOWN = 20;
 const RECORDS_SHOWN = 5;
@@ -28,7 +28,7 @@ export class Report {
   }
 
   /** The JSON lines of a real run are its failures and its counts, and programs rely on that. */
-  found({ file, line }: Place, columns: readonly Column[]): void {
+  found({ file, line }: Place, columns: readonly CsvColumn[]): void {
     if (this.#isCheck) return;
     const typed = columns.map(({ name, type }) => ({ name, type: type.types.join(' or ') }));
     const names = typed.map(({ name, type }) => (type === 'text' ? name : `${name} (${type})`));
@@ -49,7 +49,7 @@ export class Report {
     if (!this.#isCheck) complain(`${file}: note: ${text}`);
   }
 
-  refused(failure: Failure): void {
+  refused(failure: ImportFailure): void {
     const { file, line, record, error } = failure;
     const hint = record === 1 && error === NO_OBJECT ? '; if this is CSV, give --format csv' : '';
     this.#failures++;

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { JsonObject, type JsonValue, readJson, writeJson } from '@tidemark/wire';
-import type { Entry } from '../input/input.ts';
+import type { InputEntry } from '../input/input.ts';
 
 /**
  * The name of a field that an import computes for each record that lacks it. A table chooses these ids by having it as
@@ -18,7 +18,7 @@ export class RowIds {
   readonly #occurrences = new Occurrences();
 
   /** Must see every row of the file, in order, and before anything rewrites it. */
-  add(entry: Entry): Entry {
+  add(entry: InputEntry): InputEntry {
     if ('error' in entry) return entry;
     const digest = hash('sha256', sortedJson(entry.cells ?? readJson(entry.text)), 'buffer');
     const rowId = `${digest.toString('hex', 0, 16)}-${this.#occurrences.count(digest.readBigUInt64BE())}`;

@@ -2,7 +2,7 @@ import { countOf, type RelayReader } from '@tidemark/billing';
 import { keyOf } from '@tidemark/fold/group-id';
 import type { Periods } from '@tidemark/fold/periods';
 import type { Total } from '@tidemark/fold/total';
-import { type Field, type QueryParameters, streamName } from '@tidemark/wire';
+import { type RecordField, type QueryParameters, streamName } from '@tidemark/wire';
 import type { Target } from '../context/contexts.ts';
 import type { Api } from '../kit/api.ts';
 import { retrying } from '../kit/retrying-api.ts';
@@ -16,7 +16,7 @@ import { waitForTotals } from './wait.ts';
 /** A total that counts by the events' own time. */
 export interface DatedTotal {
   readonly total: Total;
-  readonly time: Field;
+  readonly time: RecordField;
   readonly periods: Periods;
 }
 

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Total } from '@tidemark/fold/total';
 import { recordMeets, type Where } from '@tidemark/views';
 import {
-  type Field,
+  type RecordField,
   findIn,
   JsonNumber,
   JsonObject,
@@ -14,7 +14,7 @@ import {
 } from '@tidemark/wire';
 import { loose } from '../input/csv/header.ts';
 import { DATE_ORDERS, type DateOrder, findFixedOrder, hasOneReading, toIsoDate } from '../input/dates.ts';
-import type { Entry } from '../input/input.ts';
+import type { InputEntry } from '../input/input.ts';
 import { complain, shortened, usage } from '../kit/terminal.ts';
 
 /** A reason not to import a file. */
@@ -39,7 +39,7 @@ export type DateFinding = 'evident' | 'unclear';
 /** A field in which a total expects a time. */
 interface Use {
   readonly total: Total;
-  readonly field: Field;
+  readonly field: RecordField;
 }
 
 const ALLOW_UNDATED = '--allow-undated stores such records outside every period';
@@ -50,9 +50,9 @@ export class Times {
   readonly #uses: readonly Use[];
   readonly #options: Options;
   /** The fields of the id for which no warning was printed yet. */
-  #ids: readonly Field[];
+  #ids: readonly RecordField[];
 
-  constructor(totals: readonly Total[], ids: readonly Field[], options: Options) {
+  constructor(totals: readonly Total[], ids: readonly RecordField[], options: Options) {
     this.#uses = totals.flatMap((total) =>
       total.by.flatMap(({ field, periods }) => (field && periods ? { total, field } : [])),
     );
@@ -78,7 +78,7 @@ export class Times {
   }
 
   /** A time that fails no record is no reason to rewrite the file, but it would be rewritten with the others. */
-  classifyDates(entry: Entry): DateFinding[] {
+  classifyDates(entry: InputEntry): DateFinding[] {
     if ('error' in entry) return [];
     return this.#unreadableTexts(entry.text).flatMap(({ total, field, value }) => {
       const failsRecord = recordMeets(readJson(entry.text), otherConditions(total, field));
@@ -88,7 +88,7 @@ export class Times {
   }
 
   /** With `--dates` or evident dates, writes the times in ISO form, and leaves the rest of the text as it is. */
-  rewrite(entry: Entry, hasEvidentDates = false): Entry {
+  rewrite(entry: InputEntry, hasEvidentDates = false): InputEntry {
     const { allowUndated } = this.#options;
     // Any order will do for evident dates.
     const dates = hasEvidentDates ? 'ymd' : this.#options.dates;
@@ -109,7 +109,7 @@ export class Times {
   }
 
   /** Finds a date that exists only with day and month swapped. The file's other dates would then be misread. */
-  findWrongOrder(entries: readonly Entry[]): Objection | null {
+  findWrongOrder(entries: readonly InputEntry[]): Objection | null {
     const { dates } = this.#options;
     if (dates === undefined || dates === 'ymd') return null;
     const other = dates === 'mdy' ? 'dmy' : 'mdy';
@@ -172,7 +172,7 @@ export class Times {
   }
 
   /** Skips numbers other than dates such as 20260401, because the table's `timestamps` may turn them into times. */
-  #unreadableTexts(text: string): { total: Total; field: Field; value: string }[] {
+  #unreadableTexts(text: string): { total: Total; field: RecordField; value: string }[] {
     const record = readJson(text);
     return this.#uses.flatMap((use) => {
       const value = writtenText(valueAt(record, use.field));
@@ -181,11 +181,11 @@ export class Times {
     });
   }
 
-  #isId(field: Field): boolean {
+  #isId(field: RecordField): boolean {
     return this.#ids.some(({ path }) => isDeepStrictEqual(path, field.path));
   }
 
-  #warnIfId(field: Field): void {
+  #warnIfId(field: RecordField): void {
     if (!this.#isId(field)) return;
     this.#ids = [];
     complain(
@@ -196,7 +196,7 @@ export class Times {
 }
 
 /** A condition on the field itself would leave out the very records in which it is unreadable. */
-export function otherConditions(total: Total, { text }: Field): Where {
+export function otherConditions(total: Total, { text }: RecordField): Where {
   return total.where.filter(({ field }) => field !== text);
 }
 
@@ -205,12 +205,12 @@ function writtenText(value: JsonValue): string | null {
   return typeof value === 'string' ? value : null;
 }
 
-export function valueAt(record: JsonValue, field: Field): JsonValue {
+export function valueAt(record: JsonValue, field: RecordField): JsonValue {
   const found = findIn(record, field);
   return found.kind === 'value' ? found.value : null;
 }
 
-export const describeValue = (field: Field, value: JsonValue): string =>
+export const describeValue = (field: RecordField, value: JsonValue): string =>
   `${JSON.stringify(field.text)} is ${shortened(writeJson(value), 60)}`;
 
 function describeUnreadable({ total, field }: Use, values: readonly JsonValue[]): string {
@@ -228,7 +228,7 @@ function describeMissing({ total, field }: Use, record: JsonValue): string {
 }
 
 /** Finds a member such as `DATE` in a record that lacks the field `date`. */
-function findMisspelled(record: JsonValue, { path: [name = ''] }: Field): string | undefined {
+function findMisspelled(record: JsonValue, { path: [name = ''] }: RecordField): string | undefined {
   if (!(record instanceof JsonObject) || record.members.has(name)) return undefined;
   return [...record.members.keys()].find((other) => loose(other) === loose(name));
 }

@@ -1,9 +1,9 @@
 import { connectIngest, type DetailedOutcome, type IngestClient } from '@tidemark/libs-client';
-import { type Field, fingerprintOf, type JsonValue, readJson } from '@tidemark/wire';
+import { type RecordField, fingerprintOf, type JsonValue, readJson } from '@tidemark/wire';
 import type { Api } from '../kit/api.ts';
 import { csvRecords } from '../input/csv/records.ts';
-import type { Column, ColumnOptions } from '../input/csv/columns.ts';
-import { type Entry, type Input, utf8Of } from '../input/input.ts';
+import type { CsvColumn, ColumnOptions } from '../input/csv/columns.ts';
+import { type InputEntry, type Input, utf8Of } from '../input/input.ts';
 import { jsonRecords } from '../input/json-records.ts';
 import { Problem, type Progress, shortened } from '../kit/terminal.ts';
 import type { Amounts } from './amounts.ts';
@@ -18,7 +18,7 @@ export interface Place {
   readonly line: number;
 }
 
-export interface Failure extends Place {
+export interface ImportFailure extends Place {
   /** The record's number, counted from 1 over all files. */
   readonly record: number;
   readonly error: string;
@@ -38,16 +38,16 @@ export interface UploadOptions {
   readonly filters?: readonly string[];
   /** When it aborts, no more requests are begun. */
   readonly stop?: AbortSignal;
-  readonly refused: (failure: Failure) => void;
+  readonly refused: (failure: ImportFailure) => void;
   /** In a dry run, this is called with each new record as it would be stored. */
   readonly valid?: (place: Place, record: JsonValue) => void;
-  readonly found?: (header: Place, columns: readonly Column[]) => void;
+  readonly found?: (header: Place, columns: readonly CsvColumn[]) => void;
   readonly warn?: (place: Place, text: string) => void;
   readonly note?: (file: string, text: string) => void;
 }
 
 /** How an input is read. */
-export interface Reading {
+export interface InputOptions {
   readonly format?: string | undefined;
   readonly encoding?: string | undefined;
   readonly numbers?: readonly string[] | undefined;
@@ -64,7 +64,7 @@ export interface FileObserver {
   count(row: Identified, isNew: boolean): void;
 }
 
-export const isCsv = (input: Input, { format }: Reading): boolean =>
+export const isCsv = (input: Input, { format }: InputOptions): boolean =>
   /\.[ct]sv(\.gz)?$/i.test(format === undefined ? input.name : `.${format}`);
 
 export type LastOps = Record<'stored' | 'duplicate', string | null>;
@@ -101,7 +101,7 @@ export class Upload {
   /** Set if the table has totals. */
   times: Times | null = null;
   /** Set if the totals have amounts. Each pass over a file needs its own result. */
-  createAmounts: ((decimal: Reading['decimal']) => Amounts) | null = null;
+  createAmounts: ((decimal: InputOptions['decimal']) => Amounts) | null = null;
   readonly #api: Api;
   readonly #client: IngestClient;
   readonly #options: UploadOptions;
@@ -133,7 +133,7 @@ export class Upload {
     return this.counts.accepted + this.counts.duplicates + this.counts.failed;
   }
 
-  get idFields(): readonly Field[] {
+  get idFields(): readonly RecordField[] {
     return this.#ids.fields;
   }
 
@@ -146,7 +146,7 @@ export class Upload {
    * late row, such as the 13th of a month, when misread rows would be stored already. Returns how to read the file:
    * where it needs an option but has only one reading, that replaces the option.
    */
-  async checkNotation(input: Input, reading: Reading, report: Progress): Promise<Reading> {
+  async checkNotation(input: Input, reading: InputOptions, report: Progress): Promise<InputOptions> {
     const amounts = this.createAmounts?.(reading.decimal);
     const times = this.times?.mayInferDates && !reading.hasEvidentDates ? this.times : null;
     const dates = new Set<DateFinding>();
@@ -173,10 +173,10 @@ export class Upload {
   /** Reads the amounts and the numeric columns as they are written. */
   async #proveDecimalMark(
     input: Input,
-    reading: Reading,
+    reading: InputOptions,
     amounts: Amounts | undefined,
     report: Progress,
-  ): Promise<Reading['decimal']> {
+  ): Promise<InputOptions['decimal']> {
     const typed = [...columnTypesOf(this.table.schema)].filter(([, { types }]) => types.includes('number'));
     const columns = isCsv(input, reading) ? [...(reading.numbers ?? []), ...typed.map(([name]) => name)] : [];
     const proof = new DecimalMarkProof([...(amounts?.paths ?? []), ...columns.map((name) => [name])]);
@@ -189,7 +189,12 @@ export class Upload {
     return proof.mark;
   }
 
-  async post(input: Input, reading: Reading, report: Progress, observer: FileObserver | null = null): Promise<void> {
+  async post(
+    input: Input,
+    reading: InputOptions,
+    report: Progress,
+    observer: FileObserver | null = null,
+  ): Promise<void> {
     const { name: file } = input;
     const { fromLine = 1 } = reading;
     const rowIds = this.#ids.isWholeRow ? new RowIds() : null;
@@ -219,13 +224,17 @@ export class Upload {
   }
 
   /** Times come first, because the `where` of a total may select the amounts by them. */
-  #rewrite(entries: readonly Entry[], { hasEvidentDates }: Reading, amounts: Amounts | undefined): Entry[] {
+  #rewrite(
+    entries: readonly InputEntry[],
+    { hasEvidentDates }: InputOptions,
+    amounts: Amounts | undefined,
+  ): InputEntry[] {
     return entries
       .map((entry) => this.times?.rewrite(entry, hasEvidentDates) ?? entry)
       .map((entry) => amounts?.rewrite(entry) ?? entry);
   }
 
-  #findWrongNotation(raw: readonly Entry[], rewritten: readonly Entry[]): Objection | null {
+  #findWrongNotation(raw: readonly InputEntry[], rewritten: readonly InputEntry[]): Objection | null {
     const failure = rewritten.filter((entry) => 'error' in entry).find(({ concernsFile }) => concernsFile);
     return failure ? { line: failure.line, message: failure.error } : (this.times?.findWrongOrder(raw) ?? null);
   }
@@ -286,10 +295,10 @@ export class Upload {
 
   #read(
     input: Input,
-    reading: Reading & Pick<ColumnOptions, 'types'>,
+    reading: InputOptions & Pick<ColumnOptions, 'types'>,
     amounts: Amounts | undefined,
     { found, warn }: Pick<UploadOptions, 'found' | 'warn'> = {},
-  ): AsyncIterable<readonly Entry[]> {
+  ): AsyncIterable<readonly InputEntry[]> {
     const { name: file } = input;
     const bytes = utf8Of(input, reading.encoding);
     if (!isCsv(input, reading)) return jsonRecords(file, bytes);

@@ -19,7 +19,7 @@ export interface Input {
 }
 
 /** A record of an input as JSON text, or why it cannot be read. `line` is where it begins. */
-export type Entry = Readable | Unreadable;
+export type InputEntry = Readable | Unreadable;
 
 export interface Unreadable {
   readonly line: number;
@@ -144,7 +144,7 @@ export async function peek(chunks: Chunks, bytes: number): Promise<{ head: Buffe
 const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** The readers take each byte for one character, because their syntax is ASCII. This decodes such a record. */
-export function entryOf(line: number, bytes: string): Entry {
+export function entryOf(line: number, bytes: string): InputEntry {
   try {
     return { line, text: /[\x80-\xff]/.test(bytes) ? strict.decode(Buffer.from(bytes, 'latin1')) : bytes };
   } catch {

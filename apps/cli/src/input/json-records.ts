@@ -1,6 +1,6 @@
 import { INGEST_BODY_BYTES_MAX } from '@tidemark/kernel';
 import { isCut, jsonEnd } from '@tidemark/wire';
-import { type Chunks, countLines, type Entry, entryOf } from './input.ts';
+import { type Chunks, countLines, type InputEntry, entryOf } from './input.ts';
 import { messageOf, Problem } from '../kit/terminal.ts';
 
 /**
@@ -8,7 +8,7 @@ import { messageOf, Problem } from '../kit/terminal.ts';
  * is not changed. A broken line fails alone. In an array or indented record, where the next record cannot be found for
  * certain, it ends the reading with a Problem.
  */
-export async function* jsonRecords(name: string, chunks: Chunks): AsyncGenerator<readonly Entry[]> {
+export async function* jsonRecords(name: string, chunks: Chunks): AsyncGenerator<readonly InputEntry[]> {
   const splitter = new Splitter();
   function* take(text: string, isLast: boolean) {
     const entries = splitter.take(text, isLast);
@@ -37,9 +37,9 @@ class Splitter {
   #isInArray = false;
   #window = WINDOW_BYTES_MIN;
 
-  take(text: string, isLast: boolean): Entry[] {
+  take(text: string, isLast: boolean): InputEntry[] {
     this.#rest += text;
-    const entries: Entry[] = [];
+    const entries: InputEntry[] = [];
     if (!isLast && this.#rest.length < this.#bytesWanted) return entries;
     for (let entry = this.#next(isLast); entry !== null; entry = this.#next(isLast)) entries.push(entry);
     const { length } = this.#rest;
@@ -50,7 +50,7 @@ class Splitter {
   }
 
   /** Returns null if more text is needed, or the reading has ended. */
-  #next(isLast: boolean): Entry | null {
+  #next(isLast: boolean): InputEntry | null {
     this.#skipToRecord();
     if (this.#rest === '' || this.#rest === '\r') return null;
     const line = this.#line;
@@ -102,7 +102,7 @@ class Splitter {
    * If a line begins with a member or is indented, it may belong to the broken record, and objects inside that are not
    * records.
    */
-  #skipBroken(entry: { line: number; error: string }, isLast: boolean): Entry | null {
+  #skipBroken(entry: { line: number; error: string }, isLast: boolean): InputEntry | null {
     const end = this.#rest.search(/[\r\n]|$/);
     const after = this.#rest.slice(end);
     if (!isLast && !/\S/.test(after)) return null;

@@ -15,7 +15,7 @@ import {
   type Invoice,
   INVOICE_CAUSES,
   type InvoiceQuery,
-  type Job,
+  type InvoiceJob,
   labelOf,
   type Ledger,
   parseAccepted,
@@ -71,7 +71,7 @@ export const invoice: Command = {
   run,
 };
 
-interface Request extends Job {
+interface Request extends InvoiceJob {
   /** Only a dry run may have none. */
   readonly destination: string | undefined;
   readonly services: Services;

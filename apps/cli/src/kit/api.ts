@@ -13,7 +13,7 @@ export type Int64 = number | string;
 /** A response of libs/wire, as the command has parsed it. */
 export type Read<T> = Parsed<T, Int64>;
 
-export interface HttpResponse {
+export interface ApiResponse {
   readonly status: number;
   readonly headers: Headers;
   readonly text: string;
@@ -63,7 +63,7 @@ export class Api {
     return this.verbatimOf<T>(answer);
   }
 
-  verbatimOf<T>(answer: HttpResponse): Read<T> {
+  verbatimOf<T>(answer: ApiResponse): Read<T> {
     return this.jsonOf<T>(answer, (_, value, at) => (typeof value === 'number' && at ? rawJSON(at.source) : value));
   }
 
@@ -98,7 +98,7 @@ export class Api {
   }
 
   /** Rejects only if there is no response. */
-  async send(method: string, route: string, request: Request = {}): Promise<HttpResponse> {
+  async send(method: string, route: string, request: Request = {}): Promise<ApiResponse> {
     const { timeoutMs = method === 'GET' ? 30_000 : 300_000, body = null } = request;
     const headers = { ...request.headers, ...(this.#token && { authorization: `Bearer ${this.#token}` }) };
     const signal = timeoutMs === Infinity ? null : AbortSignal.timeout(timeoutMs);
@@ -115,7 +115,7 @@ export class Api {
     }
   }
 
-  jsonOf<T>({ status, text }: HttpResponse, revive = exactIntegers): Read<T> {
+  jsonOf<T>({ status, text }: ApiResponse, revive = exactIntegers): Read<T> {
     try {
       return (status === 204 ? {} : JSON.parse(text, revive)) as Read<T>;
     } catch {
@@ -123,7 +123,7 @@ export class Api {
     }
   }
 
-  refusal({ status, headers, text }: HttpResponse): Problem {
+  refusal({ status, headers, text }: ApiResponse): Problem {
     const outcome = OUTCOMES[headers.get('tidemark-outcome') ?? ''] ?? '';
     return new Problem(`${status}: ${reasonIn(text)}${outcome}${CURES[status] ?? ''}`, exitCodeOf(status));
   }
@@ -144,7 +144,7 @@ async function sendWithoutTimeout(
   method: string,
   headers: Request['headers'],
   body: string | null,
-): Promise<HttpResponse> {
+): Promise<ApiResponse> {
   const { request } = await (url.protocol === 'https:' ? import('node:https') : import('node:http'));
   const sent = request(url, { method, headers });
   // An error after the response has begun also ends its body.

@@ -24,7 +24,7 @@ export interface Command extends Described {
 }
 
 /** Subcommands, which all take the options of the group. */
-export interface Group extends Described {
+export interface CommandGroup extends Described {
   readonly commands: Readonly<Record<string, Command>>;
   /** What runs if no subcommand is named. Default: the help. */
   readonly bare?: Command;
@@ -61,7 +61,7 @@ const EVERYWHERE: Options = { json: 'print one JSON object per line, for program
 /** `title` is what the user typed before `args`. */
 export async function runCommand(
   title: string,
-  chosen: Command | Group,
+  chosen: Command | CommandGroup,
   args: readonly string[],
   host: Host,
 ): Promise<number> {
@@ -90,7 +90,7 @@ async function warnOfRepeats(tokens: ReturnType<typeof parse>['tokens'], options
   }
 }
 
-async function runGroup(title: string, group: Group, args: readonly string[], host: Host): Promise<number> {
+async function runGroup(title: string, group: CommandGroup, args: readonly string[], host: Host): Promise<number> {
   const all = [group, group.bare, ...Object.values(group.commands)].flatMap((one) =>
     Object.entries(one?.options ?? {}),
   );
@@ -118,12 +118,12 @@ function parse(title: string, args: readonly string[], described: Options = {}) 
   }
 }
 
-function help(title: string, chosen: Command | Group, code: number = EXIT.ok): number {
+function help(title: string, chosen: Command | CommandGroup, code: number = EXIT.ok): number {
   sayAll(helpLines(title, chosen));
   return code;
 }
 
-export function helpLines(title: string, chosen: Command | Group): string[] {
+export function helpLines(title: string, chosen: Command | CommandGroup): string[] {
   const bare = 'commands' in chosen ? chosen.bare : undefined;
   const args = 'commands' in chosen ? (bare ? '[COMMAND]' : 'COMMAND') : chosen.args;
   const commands = Object.entries('commands' in chosen ? chosen.commands : {});

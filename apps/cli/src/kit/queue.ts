@@ -15,7 +15,7 @@ const SKEW_MS = 1000;
 export async function waitForQueue(api: Api, tenant: string, report: Progress): Promise<boolean> {
   const relay = retrying(api);
   const startedMs = performance.now();
-  const stall = new Stall(`the queue of tenant ${tenant} is not draining: see tidemark doctor`);
+  const stall = new ProgressTimeout(`the queue of tenant ${tenant} is not draining: see tidemark doctor`);
   for (let fewest = Infinity, earliestMs = -Infinity; ; await sleep(POLL_MS)) {
     const askedMs = performance.now();
     const answer = await relay.send('GET', `/v1/intake/${segment(tenant)}`);
@@ -35,7 +35,7 @@ export async function waitForQueue(api: Api, tenant: string, report: Progress): 
 }
 
 /** Ends a wait for something that has stopped moving. */
-export class Stall {
+export class ProgressTimeout {
   readonly #message: string;
   #movedMs = performance.now();
 

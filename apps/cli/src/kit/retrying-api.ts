@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Api, type HttpResponse, type Request } from './api.ts';
+import { Api, type ApiResponse, type Request } from './api.ts';
 import { complain, Problem } from './terminal.ts';
 
 /** A wait ends when nothing has moved for this long. */
@@ -27,7 +27,7 @@ class RetryingApi extends Api {
     return this.#api.connection;
   }
 
-  override async send(method: string, route: string, request?: Request): Promise<HttpResponse> {
+  override async send(method: string, route: string, request?: Request): Promise<ApiResponse> {
     const endsAtMs = performance.now() + STALLED_MS;
     for (let attempt = 1; ; attempt++) {
       const result = await this.#api.send(method, route, request).catch((error: unknown) => {
@@ -45,11 +45,11 @@ class RetryingApi extends Api {
 }
 
 /** The fold-worker's own 504 reports its progress, which the caller follows. */
-function isTemporary({ status, text }: HttpResponse): boolean {
+function isTemporary({ status, text }: ApiResponse): boolean {
   return [429, 502, 503].includes(status) || (status === 504 && !text.includes('"folded_through"'));
 }
 
-function pauseAfter({ headers }: HttpResponse): number {
+function pauseAfter({ headers }: ApiResponse): number {
   const seconds = headers.get('retry-after') ?? '';
   return /^\d+$/.test(seconds) ? Math.min(Math.max(Number(seconds) * 1000, 100), PAUSE_MS_MAX) : PAUSE_MS;
 }

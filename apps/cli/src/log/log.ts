@@ -1,7 +1,7 @@
 import type { HeldStream, HeldStreams, RecoveryStep } from '@tidemark/wire/responses';
 import { sayEach, segment, streamRoute, type Read } from '../kit/api.ts';
 import { backup } from '../backup/backup.ts';
-import type { Call, Group } from '../kit/command.ts';
+import type { Call, CommandGroup } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
 import { giveUp } from './give-up.ts';
 import { move } from './move.ts';
@@ -9,7 +9,7 @@ import { pack } from './pack.ts';
 import { resumeWebhooks } from './resume-webhooks.ts';
 import { complain, EXIT, Problem, say, sayJson, usage, withProgress } from '../kit/terminal.ts';
 
-export const log: Group = {
+export const log: CommandGroup = {
   summary: 'back up, recover, move and verify the op log, and see who keeps ops in its database',
   commands: {
     readers: {

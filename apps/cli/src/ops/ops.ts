@@ -15,7 +15,7 @@ import type { PulledOps, StreamEnds } from '@tidemark/wire/responses';
 import { type Api, type Read, segment, streamRoute } from '../kit/api.ts';
 import { type Call, type Command, type Options, wholeOption } from '../kit/command.ts';
 import { targetOf, targetOptions } from '../context/contexts.ts';
-import { type Entry, type Input, openInput, utf8Of } from '../input/input.ts';
+import { type InputEntry, type Input, openInput, utf8Of } from '../input/input.ts';
 import { jsonRecords } from '../input/json-records.ts';
 import { otherStreams } from '../reading/notes.ts';
 import { lineOf, linesWithSeqs } from '../reading/op-lines.ts';
@@ -146,7 +146,7 @@ async function* opsIn(input: Input, encoding: string | undefined): AsyncGenerato
 }
 
 /** A record is an op, or the body of a push or pull. */
-function opTexts(entry: Entry): string[] {
+function opTexts(entry: InputEntry): string[] {
   if ('error' in entry) throw new Error(entry.error);
   const members = entry.text.includes('"ops"') ? (readJson(entry.text) as JsonObject).members : null;
   const ops = members?.has('op_id') ? null : members?.get('ops');

@@ -1,6 +1,6 @@
 // A total stores only the number of its flawed events. `query --events` finds them again in the log, which also has
 // the events of a table without documents, and those whose document was replaced.
-import { findColumns, parseFigures, RefusedQuery, type Result } from '@tidemark/billing';
+import { findColumns, parseFigures, RefusedQuery, type UsageResult } from '@tidemark/billing';
 import { isAmount } from '@tidemark/fold/decimal';
 import { keyOf } from '@tidemark/fold/group-id';
 import { Periods } from '@tidemark/fold/periods';
@@ -12,14 +12,19 @@ import { mistypedInRecord, placeOf, recordMeets, type Where } from '@tidemark/vi
 import { findIn, type JsonValue, type QueryParameters, type QueryScope, writeJson, isEventOf } from '@tidemark/wire';
 import type { Api } from '../kit/api.ts';
 import { complain, EXIT, flush, Problem, sayAll, usage, withProgress } from '../kit/terminal.ts';
-import { type Source, topicOf } from '../reading/pages.ts';
+import { type DocumentSource, topicOf } from '../reading/pages.ts';
 import { readTableLog } from '../reading/table-log.ts';
 import { fetchWatermark, requestTotal } from './request.ts';
 import { isEventSelector } from './verdict.ts';
 
 type Time = Pick<NonNullable<QueryScope['period']>, 'field' | 'zone'>;
 
-export async function printEvents(relay: Api, source: Source, query: QueryParameters, selector: string): Promise<void> {
+export async function printEvents(
+  relay: Api,
+  source: DocumentSource,
+  query: QueryParameters,
+  selector: string,
+): Promise<void> {
   if (!isEventSelector(selector))
     throw usage('--events: must be all, undated, mistyped, ungrouped.FIELD, missing.FIELD or unreadable.FIELD');
   const result = await requestTotal(source, query);
@@ -45,7 +50,7 @@ export async function printEvents(relay: Api, source: Source, query: QueryParame
 }
 
 /** A response names the total's time field only if its range has a start. A total without periods refuses one. */
-async function fetchTime(source: Source): Promise<Time | undefined> {
+async function fetchTime(source: DocumentSource): Promise<Time | undefined> {
   try {
     return (await requestTotal(source, { from: '9998-02-01' })).body.scope?.period;
   } catch (error) {
@@ -54,7 +59,7 @@ async function fetchTime(source: Source): Promise<Time | undefined> {
   }
 }
 
-async function fetchVoids(source: Source): Promise<Voids> {
+async function fetchVoids(source: DocumentSource): Promise<Voids> {
   const { void: entries = [] } = await fetchWatermark(source);
   return new Voids(
     entries.map(({ where, arrived_from, arrived_to }) => ({ where, arrivedFrom: arrived_from, arrivedTo: arrived_to })),
@@ -78,7 +83,7 @@ class Selection {
   readonly #arrivals: Range;
   readonly #times: Range;
 
-  constructor(selector: string, query: QueryParameters, result: Result, time?: Time) {
+  constructor(selector: string, query: QueryParameters, result: UsageResult, time?: Time) {
     const { scope, cutoff } = result.body;
     this.#cause = selector.replace(/\..*/s, '');
     this.#field = selector.slice(this.#cause.length + 1);

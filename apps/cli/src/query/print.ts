@@ -3,7 +3,7 @@ import type { Call } from '../kit/command.ts';
 import { sayAll, sayRaw } from '../kit/terminal.ts';
 import { csvCell } from '../reading/csv.ts';
 import { Grid } from '../reading/grid.ts';
-import { cellsOf, Columns } from '../reading/rows.ts';
+import { cellsOf, OutputColumns } from '../reading/rows.ts';
 
 /** Prints rows as JSON, CSV or a table. `header` has the names for CSV if there are no rows. */
 export function printRows({ json, flags }: Call, objects: readonly JsonObject[], header?: readonly string[]): void {
@@ -15,7 +15,7 @@ export function printRows({ json, flags }: Call, objects: readonly JsonObject[],
   const rows = objects.map(cellsOf);
   const { isTTY, columns } = process.stdout;
   if (!flags.has('csv')) return sayAll(new Grid(isTTY ? columns || 80 : Infinity, 'total').linesOf(rows));
-  const { names } = new Columns(rows, 'total');
+  const { names } = new OutputColumns(rows, 'total');
   const lines = [[...names.values()], ...rows.map((row) => [...names.keys()].map((at) => row.get(at) ?? null))];
   // The quotes tell the group of the empty text from the group null.
   const texts = lines.map((cells) => cells.map((cell) => (cell === '' ? '""' : csvCell(cell))).join());

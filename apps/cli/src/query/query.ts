@@ -4,7 +4,7 @@ import {
   findUnchecked,
   judge,
   parseAccepted,
-  type Result,
+  type UsageResult,
   waitAndQuery,
   warningsIn,
 } from '@tidemark/billing';
@@ -122,7 +122,7 @@ async function run(call: Call): Promise<number> {
   return EXIT.failed;
 }
 
-async function printResult(call: Call, { rows, body: { columns, more } }: Result): Promise<void> {
+async function printResult(call: Call, { rows, body: { columns, more } }: UsageResult): Promise<void> {
   printRows(call, rows, columns);
   await flush();
   if (more || !call.json) complain(`${counted(rows.length, 'row')}${more ? '; --limit left out more' : ''}`);

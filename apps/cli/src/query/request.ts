@@ -1,21 +1,21 @@
-import { RefusedQuery, type Result } from '@tidemark/billing';
+import { RefusedQuery, type UsageResult } from '@tidemark/billing';
 import { JsonObject, type QueryParameters, writeJson } from '@tidemark/wire';
 import type { QueryResponse, Watermark } from '@tidemark/wire/responses';
 import { readWarningHeader } from '@tidemark/wire/warning-header';
-import { type Api, type HttpResponse, type Read, segment, streamRoute } from '../kit/api.ts';
-import { Stall } from '../kit/queue.ts';
+import { type Api, type ApiResponse, type Read, segment, streamRoute } from '../kit/api.ts';
+import { ProgressTimeout } from '../kit/queue.ts';
 import { withProgress } from '../kit/terminal.ts';
-import { bodyOf, type Source } from '../reading/pages.ts';
+import { bodyOf, type DocumentSource } from '../reading/pages.ts';
 import { waitForRebuild } from '../reading/wait.ts';
 
 const TIMEOUT_MS = 600_000;
 
 /** With `wait`, the result has the ops through its `head`, and the request outlasts the switch after a rebuild. */
 export async function requestTotal(
-  source: Source,
+  source: DocumentSource,
   parameters: QueryParameters,
   wait?: { readonly head: bigint | null },
-): Promise<Result> {
+): Promise<UsageResult> {
   const { api, stream, kind } = source;
   const query = new URLSearchParams(wait && wait.head !== null ? { min_seq: String(wait.head), wait: '25' } : {});
   for (const [name, value] of Object.entries(parameters)) if (value !== undefined) query.set(name, value);
@@ -32,14 +32,14 @@ export async function requestTotal(
   throw response.status === 422 ? new RefusedQuery('failed', refusal.lines) : refusal;
 }
 
-export const fetchWatermark = ({ api, stream }: Omit<Source, 'kind'>): Promise<Read<Watermark>> =>
+export const fetchWatermark = ({ api, stream }: Omit<DocumentSource, 'kind'>): Promise<Read<Watermark>> =>
   api.request<Watermark>('GET', `${streamRoute(stream)}/watermark`);
 
-export const rebuildStall = (stream: string): Stall =>
-  new Stall(`the rebuild of ${stream} does not advance, so nothing was printed: see tidemark fold status`);
+export const rebuildStall = (stream: string): ProgressTimeout =>
+  new ProgressTimeout(`the rebuild of ${stream} does not advance, so nothing was printed: see tidemark fold status`);
 
 /** Parses the rows only once, since they can take many megabytes. */
-function parseResult(api: Api, response: HttpResponse): Result {
+function parseResult(api: Api, response: ApiResponse): UsageResult {
   const members = new Map(bodyOf(api, response).members);
   const rows = members.get('rows');
   if (!Array.isArray(rows) || !rows.every((row) => row instanceof JsonObject)) throw api.unexpectedResponse();

@@ -1,4 +1,4 @@
-import type { Verdict, Warning } from '@tidemark/billing';
+import type { InvoiceVerdict, Warning } from '@tidemark/billing';
 import type { QueryParameters } from '@tidemark/wire';
 import type { Call } from '../kit/command.ts';
 import { shellCommand, shellOption } from '../kit/shell.ts';
@@ -19,7 +19,7 @@ export const isEventSelector = (text: string): boolean =>
   /^(all|undated|mistyped|(ungrouped|missing|unreadable)\..+)$/s.test(text);
 
 /** Prints the warnings. Returns null if all are accepted, and otherwise what the user can do. */
-export function printVerdict({ warnings, failure }: Verdict, origin: Origin): string | null {
+export function printVerdict({ warnings, failure }: InvoiceVerdict, origin: Origin): string | null {
   for (const warning of warnings) {
     complain(`${warning.isAccepted ? 'accepted' : 'warning'}: ${warning.message}`);
     const command = warning.isAccepted ? null : eventsCommand(warning, origin);

@@ -5,7 +5,7 @@ import path from 'node:path';
 import { JsonNumber, type JsonValue } from '@tidemark/wire';
 import { csvText, describeEscapedCells, looksLikeFormula } from '@tidemark/wire/csv';
 import { complain, flush, messageOf, Problem, sayRaw } from '../kit/terminal.ts';
-import { Columns, type Row, textOf } from './rows.ts';
+import { OutputColumns, type OutputRow, textOf } from './rows.ts';
 
 /** A spreadsheet has this many columns. */
 const COLUMNS_MAX = 16_384;
@@ -18,10 +18,12 @@ let escapedCells = 0;
  * Prints rows as CSV (RFC 4180). The header must name members that only the last row has, so the rows wait in a
  * temporary file: memory stays bounded, and a list that fails halfway prints nothing.
  */
-export async function sayCsv(batches: AsyncIterable<readonly Row[]> | Iterable<readonly Row[]>): Promise<void> {
+export async function sayCsv(
+  batches: AsyncIterable<readonly OutputRow[]> | Iterable<readonly OutputRow[]>,
+): Promise<void> {
   const file = await openNameless().catch(failOfSpool);
   try {
-    const columns = new Columns();
+    const columns = new OutputColumns();
     for await (const rows of batches) {
       const lines = rows.map((row) => spooled(row, columns));
       await file.appendFile(lines.join('')).catch(failOfSpool);
@@ -55,7 +57,7 @@ function failOfSpool(error: unknown): never {
  * Encodes one line of the temporary file: the number of columns up to this row, and the row with that many cells. Later
  * columns are only appended.
  */
-function spooled(row: Row, columns: Columns): string {
+function spooled(row: OutputRow, columns: OutputColumns): string {
   columns.add(row);
   if (columns.names.size > COLUMNS_MAX)
     throw new Problem(`--csv: the documents have more than ${COLUMNS_MAX} fields; use --json. Nothing was printed`);
@@ -65,7 +67,7 @@ function spooled(row: Row, columns: Columns): string {
   return `${line.replaceAll('\u2029', '\\u2029')}\n`;
 }
 
-async function copy(file: FileHandle, { names }: Columns): Promise<void> {
+async function copy(file: FileHandle, { names }: OutputColumns): Promise<void> {
   let [lines, chars] = [[[...names.values()].map(csvCell).join(',')], 0];
   for await (const line of file.readLines({ start: 0, autoClose: false })) {
     const [count, cells] = JSON.parse(line) as [number, string];

@@ -7,7 +7,16 @@ import { segment, streamRoute } from '../kit/api.ts';
 import { type Call, wholeOption } from '../kit/command.ts';
 import { complain, EXIT, flush, messageOf, Problem, say, sayJson, usage } from '../kit/terminal.ts';
 import { DocumentWarnings, kindsOf, sayWhatExists } from './notes.ts';
-import { type Document, listRoute, type Page, pageOf, pageOfOne, recordOf, type Source, totalOf } from './pages.ts';
+import {
+  type ListedDocument,
+  listRoute,
+  type ListedPage,
+  pageOf,
+  pageOfOne,
+  recordOf,
+  type DocumentSource,
+  totalOf,
+} from './pages.ts';
 import { printerOf } from './printer.ts';
 import { pointerTo } from './rows.ts';
 
@@ -19,7 +28,12 @@ const NO_PAGE = { documents: [], removed: [], next: null, foldedThrough: 0n, isS
  * Prints the documents, and then each one that changes, until `--limit` or a signal ends it. With `id`, only that
  * document.
  */
-export async function follow(call: Call, source: Source, id: string | undefined, wait: URLSearchParams): Promise<void> {
+export async function follow(
+  call: Call,
+  source: DocumentSource,
+  id: string | undefined,
+  wait: URLSearchParams,
+): Promise<void> {
   const { api, stream, kind } = source;
   const meets = filterOf(source, call.values.where);
   const shown = new Shown((document) => (id === undefined || document.id === id) && meets(document));
@@ -51,7 +65,7 @@ export async function follow(call: Call, source: Source, id: string | undefined,
 }
 
 /** The route of changes has no filter, so the rules of a list are applied here. */
-function filterOf(source: Source, text: string | undefined): (document: Document) => boolean {
+function filterOf(source: DocumentSource, text: string | undefined): (document: ListedDocument) => boolean {
   try {
     const where = text === undefined ? [] : parseWhere(text);
     // A field is named as it is, never by a pointer.
@@ -84,12 +98,12 @@ function inGroup(condition: Condition, group: JsonObject['members']): Condition 
 /**
  * Yields the pages that have changes. If the fold-worker becomes unreachable, it waits and then resumes where it was.
  */
-async function* changesOf(source: Source, prefix: string): AsyncGenerator<Page> {
+async function* changesOf(source: DocumentSource, prefix: string): AsyncGenerator<ListedPage> {
   const { api, stream, kind } = source;
   const query = new URLSearchParams({ wait: String(WAIT_SECS), limit: '1000', prefix });
   const request = { timeoutMs: (WAIT_SECS + 30) * 1000 };
-  let poll: (() => Promise<Page>) | undefined;
-  const nextChanges = async (): Promise<Page> => {
+  let poll: (() => Promise<ListedPage>) | undefined;
+  const nextChanges = async (): Promise<ListedPage> => {
     const answer = await api.send('GET', `${streamRoute(stream)}/changes/${segment(kind)}?${query}`, request);
     // The table has partitions. Any other conflict is reported by the list too.
     return answer.status === 409 ? (poll = pollerOf(source, prefix))() : pageOf(api, answer);
@@ -111,7 +125,7 @@ async function* changesOf(source: Source, prefix: string): AsyncGenerator<Page> 
 }
 
 /** Each call of the result reads the next page of repeated snapshots. Longer snapshots get longer pauses. */
-function pollerOf(source: Source, id: string): () => Promise<Page> {
+function pollerOf(source: DocumentSource, id: string): () => Promise<ListedPage> {
   const { api } = source;
   let [after, pages] = [null as string | null, 0];
   return async () => {
@@ -130,13 +144,13 @@ function pollerOf(source: Source, id: string): () => Promise<Page> {
  * named.
  */
 class Shown {
-  readonly #isWanted: (document: Document) => boolean;
+  readonly #isWanted: (document: ListedDocument) => boolean;
   /** The digest of each printed document, by id. */
   readonly #digests = new Map<string, string>();
   /** The ids that the snapshot in progress has not named yet. */
   #unconfirmed = new Set<string>();
 
-  constructor(isWanted: (document: Document) => boolean) {
+  constructor(isWanted: (document: ListedDocument) => boolean) {
     this.#isWanted = isWanted;
   }
 
@@ -144,9 +158,9 @@ class Shown {
     return this.#digests.size;
   }
 
-  take(page: Page): { readonly changed: Document[]; readonly removed: string[] } {
+  take(page: ListedPage): { readonly changed: ListedDocument[]; readonly removed: string[] } {
     if (page.isReset) this.#unconfirmed = new Set(this.#digests.keys());
-    const [changed, gone] = [[] as Document[], new Set(page.removed)];
+    const [changed, gone] = [[] as ListedDocument[], new Set(page.removed)];
     for (const document of page.documents) {
       this.#unconfirmed.delete(document.id);
       if (!this.#isWanted(document)) gone.add(document.id);
@@ -160,7 +174,7 @@ class Shown {
   }
 
   /** Remembers the document, and returns true if it differs from what was printed. */
-  #remember({ id, fields }: Document): boolean {
+  #remember({ id, fields }: ListedDocument): boolean {
     const digest = hash('sha1', writeJson(fields), 'base64');
     if (this.#digests.get(id) === digest) return false;
     // The id is copied, because a slice of its page's text would keep the whole page in memory.

@@ -1,7 +1,7 @@
 import { type JsonObject, JsonNumber, readJson } from '@tidemark/wire';
 import { csvCell } from './csv.ts';
 import { Grid } from './grid.ts';
-import { Columns, rowOf } from './rows.ts';
+import { OutputColumns, rowOf } from './rows.ts';
 
 function row(id: string, body: string, field = 'body') {
   const fields = readJson(`{"${field}":${body}}`) as JsonObject;
@@ -51,7 +51,7 @@ test('control characters are escapes, a long text is shortened, and a long numbe
 });
 
 test('no two members share a column, whatever their names are', () => {
-  const { names } = new Columns([
+  const { names } = new OutputColumns([
     row('a', '{"id":1,"a.b":2,"a":{"b":3},"/id":4,"":5}'),
     row('b', '7'),
     row('c', '1', 'f'),

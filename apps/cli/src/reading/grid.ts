@@ -1,6 +1,6 @@
 import { JsonNumber, type JsonValue } from '@tidemark/wire';
 import { printable } from '../kit/terminal.ts';
-import { Columns, ID, type Layout, type Row, textOf } from './rows.ts';
+import { OutputColumns, ID, type OutputLayout, type OutputRow, textOf } from './rows.ts';
 
 const CELL_CHARS_MAX = 48;
 const BLOCK_CHARS_MAX = 200;
@@ -14,25 +14,25 @@ const GAP = '  ';
  */
 export class Grid {
   readonly #widthMax: number;
-  readonly #layout: Layout;
-  #columns: Columns;
+  readonly #layout: OutputLayout;
+  #columns: OutputColumns;
   #widths = new Map<string, number>();
   /** The columns whose first value other than null was a number. */
   #isNumeric = new Map<string, boolean>();
   #header: string | null = null;
 
-  constructor(widthMax: number, layout: Layout = 'documents') {
+  constructor(widthMax: number, layout: OutputLayout = 'documents') {
     this.#widthMax = widthMax;
     this.#layout = layout;
-    this.#columns = new Columns([], layout);
+    this.#columns = new OutputColumns([], layout);
   }
 
-  linesOf(rows: readonly Row[]): string[] {
+  linesOf(rows: readonly OutputRow[]): string[] {
     if (rows.length === 0) return [];
     for (const row of rows) this.#measure(row);
     const width = [...this.#widths.values()].reduce((sum, one) => sum + GAP.length + one, -GAP.length);
     if (width > this.#widthMax || this.#widths.size > COLUMNS_MAX) {
-      [this.#columns, this.#widths, this.#isNumeric] = [new Columns([], this.#layout), new Map(), new Map()];
+      [this.#columns, this.#widths, this.#isNumeric] = [new OutputColumns([], this.#layout), new Map(), new Map()];
       this.#header = '';
       return rows.flatMap((row) => blockOf(row, this.#layout));
     }
@@ -42,7 +42,7 @@ export class Grid {
     return [...above, ...rows.map((row) => this.#lineOf((pointer) => cellOf(pointer, row.get(pointer), this.#layout)))];
   }
 
-  #measure(row: Row): void {
+  #measure(row: OutputRow): void {
     this.#columns.add(row);
     for (const [pointer, value] of row) {
       const before = this.#widths.get(pointer) ?? widthOf(printable(this.#columns.names.get(pointer)!));
@@ -61,8 +61,11 @@ export class Grid {
   }
 }
 
-function blockOf(row: Row, layout: Layout): string[] {
-  const names = [...new Columns([row], layout).names].map(([pointer, name]) => ({ pointer, name: printable(name) }));
+function blockOf(row: OutputRow, layout: OutputLayout): string[] {
+  const names = [...new OutputColumns([row], layout).names].map(([pointer, name]) => ({
+    pointer,
+    name: printable(name),
+  }));
   const widest = names.reduce((most, { name }) => Math.max(most, widthOf(name)), 0);
   const lines = names.map(({ pointer, name }) => {
     const padding = ' '.repeat(Math.max(0, Math.min(widest, CELL_CHARS_MAX) - widthOf(name)));
@@ -72,7 +75,12 @@ function blockOf(row: Row, layout: Layout): string[] {
 }
 
 /** Numbers and ids are never shortened. */
-function cellOf(pointer: string, value: JsonValue | undefined, layout: Layout, charsMax = CELL_CHARS_MAX): string {
+function cellOf(
+  pointer: string,
+  value: JsonValue | undefined,
+  layout: OutputLayout,
+  charsMax = CELL_CHARS_MAX,
+): string {
   if (value === undefined) return '';
   const text = textOf(value);
   if (text.length <= charsMax || layout === 'total' || pointer === ID || value instanceof JsonNumber)

@@ -3,7 +3,7 @@ import { JsonObject, parseStreamName } from '@tidemark/wire';
 import type { Kinds, Lag, Paged, StreamHead, Watermark } from '@tidemark/wire/responses';
 import { type Api, streamRoute, type Read, type Request } from '../kit/api.ts';
 import { complain, Problem } from '../kit/terminal.ts';
-import { type Document, type Source, totalOf } from './pages.ts';
+import { type ListedDocument, type DocumentSource, totalOf } from './pages.ts';
 
 // Prints notes that the reader of a result should know. They go to standard error, and never fail the command.
 
@@ -36,7 +36,7 @@ export async function otherStreams(api: Api, asked: string): Promise<string> {
  * streams, which spares a program that polls. `lacksId`: the kind was also looked up as a record's id, in vain.
  */
 export async function sayWhatExists(
-  { api, stream, kind }: Source,
+  { api, stream, kind }: DocumentSource,
   kinds: readonly string[] | null,
   { streams, lacksId = false }: { streams: boolean; lacksId?: boolean },
 ): Promise<void> {
@@ -48,12 +48,12 @@ export async function sayWhatExists(
 
 /** Collects the warnings about the documents that pass it. */
 export class DocumentWarnings {
-  readonly #source: Source;
+  readonly #source: DocumentSource;
   readonly #warnings = new Set<string>();
   readonly #hasWaited: boolean;
   #hasTotals: boolean;
 
-  constructor(source: Source, { isTotal = false, hasWaited = false } = {}) {
+  constructor(source: DocumentSource, { isTotal = false, hasWaited = false } = {}) {
     this.#source = source;
     this.#hasTotals = isTotal;
     this.#hasWaited = hasWaited;
@@ -66,12 +66,12 @@ export class DocumentWarnings {
     complain(`warning: ${warning}`);
   }
 
-  note(documents: readonly Document[]): void {
+  note(documents: readonly ListedDocument[]): void {
     this.#hasTotals ||= documents.some((document) => totalOf(this.#source, document) !== null);
   }
 
   /** Warns once of each field that these groups could not read. A page of changes has no such warning. */
-  sayUnreadable(documents: readonly Document[]): void {
+  sayUnreadable(documents: readonly ListedDocument[]): void {
     const fix =
       'the column unreadable shows their groups; amounts look like 12.50, and times like 2026-01-31T12:00:00Z';
     for (const document of documents) {

@@ -8,16 +8,16 @@ import {
   withoutPartition,
 } from '@tidemark/wire';
 import { readWarningHeader } from '@tidemark/wire/warning-header';
-import { type HttpResponse, type Api, segment, streamRoute } from '../kit/api.ts';
+import { type ApiResponse, type Api, segment, streamRoute } from '../kit/api.ts';
 
 /** The documents of one kind at a fold-worker. */
-export interface Source {
+export interface DocumentSource {
   readonly api: Api;
   readonly stream: string;
   readonly kind: string;
 }
 
-export interface Document {
+export interface ListedDocument {
   readonly id: string;
   readonly fields: JsonObject;
   /** The document as the fold-worker sent it. */
@@ -25,8 +25,8 @@ export interface Document {
 }
 
 /** A page of a list or of changes, with all digits and with members in their stored order. */
-export interface Page {
-  readonly documents: readonly Document[];
+export interface ListedPage {
+  readonly documents: readonly ListedDocument[];
   readonly next: string | null;
   readonly foldedThrough: bigint;
   /** The table has partitions, and `foldedThrough` covers only its old stream. */
@@ -42,10 +42,11 @@ export interface Page {
 export const topicOf = (stream: string): ReturnType<typeof parseStreamName> =>
   parseStreamName(withoutPartition(stream));
 
-export const listRoute = ({ stream, kind }: Source): string => `${streamRoute(stream)}/documents/${segment(kind)}`;
+export const listRoute = ({ stream, kind }: DocumentSource): string =>
+  `${streamRoute(stream)}/documents/${segment(kind)}`;
 
 /** Throws a Problem if the response is an error, or is not a page. */
-export function pageOf(api: Api, answer: HttpResponse): Page {
+export function pageOf(api: Api, answer: ApiResponse): ListedPage {
   const { members } = bodyOf(api, answer);
   const [documents, next, removed] = [members.get('documents'), members.get('next'), members.get('removed')];
   if (!Array.isArray(documents) || (next !== null && typeof next !== 'string')) throw api.unexpectedResponse();
@@ -63,7 +64,7 @@ export function pageOf(api: Api, answer: HttpResponse): Page {
 }
 
 /** Turns a response with one document into a page. */
-export function pageOfOne(api: Api, answer: HttpResponse): Page {
+export function pageOfOne(api: Api, answer: ApiResponse): ListedPage {
   const whole = bodyOf(api, answer);
   const through = whole.members.get('folded_through');
   return {
@@ -78,7 +79,7 @@ export function pageOfOne(api: Api, answer: HttpResponse): Page {
   };
 }
 
-export function bodyOf(api: Api, answer: HttpResponse): JsonObject {
+export function bodyOf(api: Api, answer: ApiResponse): JsonObject {
   if (answer.status >= 300) throw api.refusal(answer);
   try {
     const body = readJson(answer.text, { depthMax: Infinity, checkSurrogates: false });
@@ -89,7 +90,7 @@ export function bodyOf(api: Api, answer: HttpResponse): JsonObject {
   throw api.unexpectedResponse();
 }
 
-function documentOf(api: Api, whole: JsonValue): Document {
+function documentOf(api: Api, whole: JsonValue): ListedDocument {
   if (!(whole instanceof JsonObject)) throw api.unexpectedResponse();
   const [id, fields] = [whole.members.get('id'), whole.members.get('fields')];
   if (typeof id !== 'string' || !(fields instanceof JsonObject)) throw api.unexpectedResponse();
@@ -97,13 +98,13 @@ function documentOf(api: Api, whole: JsonValue): Document {
 }
 
 /** The seq of the last event of a record or group. It can be above the watermark. */
-export function seqOf({ whole }: Document): bigint {
+export function seqOf({ whole }: ListedDocument): bigint {
   const found = findIn(whole, { text: 'seq', path: ['versions', 'body', 'seq'] });
   return found.kind === 'value' && found.value instanceof JsonNumber ? BigInt(found.value.text) : 0n;
 }
 
 /** The value of a document whose only field is `body`, such as a record or a total. */
-export function recordOf({ fields: { members } }: Document): JsonValue | undefined {
+export function recordOf({ fields: { members } }: ListedDocument): JsonValue | undefined {
   return members.size === 1 ? members.get('body') : undefined;
 }
 
@@ -111,7 +112,7 @@ export function recordOf({ fields: { members } }: Document): JsonValue | undefin
  * Returns the members of a total, or null for other documents. A total is a document in a table's stream that has a
  * count and is not a record.
  */
-export function totalOf({ stream, kind }: Source, document: Document): JsonObject['members'] | null {
+export function totalOf({ stream, kind }: DocumentSource, document: ListedDocument): JsonObject['members'] | null {
   const [table, body] = [topicOf(stream)?.table, recordOf(document)];
   if (table === undefined || table === kind || !(body instanceof JsonObject)) return null;
   return body.members.get('count') instanceof JsonNumber ? body.members : null;

@@ -2,7 +2,7 @@ import { writeJson } from '@tidemark/wire';
 import type { Call } from '../kit/command.ts';
 import { Problem, sayAll } from '../kit/terminal.ts';
 import { Grid } from './grid.ts';
-import { type Document, recordOf, type Source, totalOf } from './pages.ts';
+import { type ListedDocument, recordOf, type DocumentSource, totalOf } from './pages.ts';
 import { shownRowOf } from './rows.ts';
 
 /**
@@ -14,7 +14,7 @@ export const wantsColumns = ({ flags, json }: Call): boolean =>
 /**
  * Prints batches of documents as JSON, in columns, or as an id with its fields. Totals and changes have no such lines.
  */
-export function printerOf(call: Call, source: Source): (documents: readonly Document[]) => void {
+export function printerOf(call: Call, source: DocumentSource): (documents: readonly ListedDocument[]) => void {
   const { isTTY, columns } = process.stdout;
   const widthMax = isTTY && !call.flags.has('columns') ? columns || 80 : Infinity;
   let grid: Grid | undefined;
@@ -34,7 +34,7 @@ export function printerOf(call: Call, source: Source): (documents: readonly Docu
   };
 }
 
-function recordText(document: Document): string {
+function recordText(document: ListedDocument): string {
   const record = recordOf(document);
   if (record !== undefined) return writeJson(record);
   throw new Problem(`--records: the document ${document.id} is not a record, and the output ends early; use --json`);

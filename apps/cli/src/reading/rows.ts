@@ -1,14 +1,14 @@
 import { JsonNumber, JsonObject, type JsonValue, writeJson } from '@tidemark/wire';
-import { type Document, recordOf, type Source, totalOf } from './pages.ts';
+import { type ListedDocument, recordOf, type DocumentSource, totalOf } from './pages.ts';
 
 /** The values of a document by the JSON pointers of their members, which never clash as names may. */
-export type Row = ReadonlyMap<string, JsonValue>;
+export type OutputRow = ReadonlyMap<string, JsonValue>;
 
 /** The column of the document's id. No member has this pointer. */
 export const ID = '';
 
 /** A cell for each member of the record, or for each field. Objects are taken apart; an array stays one cell. */
-export function rowOf(document: Document): Row {
+export function rowOf(document: ListedDocument): OutputRow {
   const record = recordOf(document);
   const row = new Map<string, JsonValue>([[ID, document.id]]);
   addMembers(row, '', record instanceof JsonObject ? record : document.fields);
@@ -16,7 +16,7 @@ export function rowOf(document: Document): Row {
 }
 
 /** Like `rowOf`, without the parts of a total that 0.2.0 had no columns for. Warnings report missing amounts. */
-export function shownRowOf(source: Source, document: Document): Row {
+export function shownRowOf(source: DocumentSource, document: ListedDocument): OutputRow {
   const row = rowOf(document);
   if (totalOf(source, document) === null) return row;
   // Grouped fields come before the count, and may have any name.
@@ -24,7 +24,7 @@ export function shownRowOf(source: Source, document: Document): Row {
   return new Map([...row].filter(([pointer], at) => at < countAt || !/^\/_*(missing|latest_at)\//.test(pointer)));
 }
 
-export function cellsOf(object: JsonObject): Row {
+export function cellsOf(object: JsonObject): OutputRow {
   const row = new Map<string, JsonValue>();
   addMembers(row, '', object);
   return row;
@@ -47,15 +47,15 @@ export function textOf(value: JsonValue): string {
 }
 
 /** `total` spells nested fields as the table file does, needs no id, and shortens no value. */
-export type Layout = 'documents' | 'total';
+export type OutputLayout = 'documents' | 'total';
 
 /** The columns of some rows, in the order in which they first appear. Each has a name of its own. */
-export class Columns {
+export class OutputColumns {
   readonly #names = new Map<string, string>();
   readonly #taken = new Set<string>();
-  readonly #layout: Layout;
+  readonly #layout: OutputLayout;
 
-  constructor(rows: readonly Row[] = [], layout: Layout = 'documents') {
+  constructor(rows: readonly OutputRow[] = [], layout: OutputLayout = 'documents') {
     this.#layout = layout;
     if (layout === 'documents') this.add(new Map([[ID, null]]));
     for (const row of rows) this.add(row);
@@ -69,7 +69,7 @@ export class Columns {
     return this.#names;
   }
 
-  add(row: Row): void {
+  add(row: OutputRow): void {
     for (const pointer of row.keys()) {
       if (this.#names.has(pointer)) continue;
       const dotted = (pointer || '/id').slice(1).replaceAll('/', '.').replaceAll('~1', '/').replaceAll('~0', '~');

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { PulledOps } from '@tidemark/wire/responses';
 import { type Api, type Read, segment } from '../kit/api.ts';
-import { Stall } from '../kit/queue.ts';
+import { ProgressTimeout } from '../kit/queue.ts';
 
 export interface ReadOptions {
   readonly since: bigint;
@@ -24,7 +24,7 @@ export async function* readToHead(
   stream: string,
   { since, head, limit = PAGE_OPS, onDeleted }: ReadOptions,
 ): AsyncGenerator<{ readonly ops: Read<PulledOps>['ops']; readonly next: bigint }> {
-  const stall = new Stall(`${stream} cannot be read through seq ${head}: see tidemark doctor`);
+  const stall = new ProgressTimeout(`${stream} cannot be read through seq ${head}: see tidemark doctor`);
   let cursor = since;
   while (cursor < head) {
     const response = await relay.send('GET', `/streams/${segment(stream)}/ops?since=${cursor}&limit=${limit}`);

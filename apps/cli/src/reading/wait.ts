@@ -3,13 +3,13 @@ import { lowest } from '@tidemark/kernel';
 import type { FoldedThrough, NotFolded, Watermark } from '@tidemark/wire/responses';
 import { sum } from '../health/survey.ts';
 import { type Api, type Read, streamRoute } from '../kit/api.ts';
-import { Stall } from '../kit/queue.ts';
+import { ProgressTimeout } from '../kit/queue.ts';
 import { type Progress, withProgress } from '../kit/terminal.ts';
 
 const REBUILD_POLL_MS = 200;
 
 /** Pauses briefly, and then while a rebuild of the stream runs and is not held back. Returns whether one did. */
-export function waitForRebuild(fold: Api, stream: string, stall: Stall): Promise<boolean> {
+export function waitForRebuild(fold: Api, stream: string, stall: ProgressTimeout): Promise<boolean> {
   return withProgress(async (report) => {
     for (let highest = -1n; ;) {
       stall.check();
@@ -26,7 +26,7 @@ export function waitForRebuild(fold: Api, stream: string, stall: Stall): Promise
 /** Returns the sum of the watermarks. Under load the heads keep moving, so `head` means those at the first request. */
 export async function waitForFold(fold: Api, stream: string, head: bigint | 'head', report: Progress): Promise<bigint> {
   const goal = head === 'head' ? 'its heads' : `seq ${head}`;
-  const stall = new Stall(`the fold of ${stream} does not advance to ${goal}: see tidemark fold status`);
+  const stall = new ProgressTimeout(`the fold of ${stream} does not advance to ${goal}: see tidemark fold status`);
   let heads = head === 'head' ? undefined : [head];
   for (let highest = 0n; ; stall.check()) {
     const response = await fold.send('GET', `${streamRoute(stream)}/watermark?min_seq=${head}&wait=2`);

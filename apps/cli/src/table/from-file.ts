@@ -1,11 +1,11 @@
 import { statSync } from 'node:fs';
 import { type JsonObject, readJson } from '@tidemark/wire';
 import { csvRecords } from '../input/csv/records.ts';
-import type { Decimal } from '../input/csv/cells.ts';
+import type { DecimalNotation } from '../input/csv/cells.ts';
 import { JOIN_PARTS, WHOLE_ROW } from '../ingest/row-ids.ts';
 import { suggestType } from '../ingest/table.ts';
 import { isCsv } from '../ingest/upload.ts';
-import { type Entry, openInput, utf8Of } from '../input/input.ts';
+import { type InputEntry, openInput, utf8Of } from '../input/input.ts';
 import { jsonRecords } from '../input/json-records.ts';
 import type { Members } from './files.ts';
 import {
@@ -15,7 +15,7 @@ import {
   isGuess,
   memberNames,
   ownerNamedBy,
-  type Position,
+  type RecordPosition,
   SchemaDraft,
 } from './proposal.ts';
 import { complain, Problem, type Progress, usage, withProgress } from '../kit/terminal.ts';
@@ -148,7 +148,7 @@ class Sample {
   readonly file: string;
   readonly isCsv: boolean;
   /** This is known once the header of a CSV file has been read. */
-  decimal: Decimal = 'plain';
+  decimal: DecimalNotation = 'plain';
   readonly #options: Options;
   readonly #givenDecimal: 'point' | 'comma' | undefined;
   #failures: { count: number; first: string | null } = { count: 0, first: null };
@@ -171,7 +171,7 @@ class Sample {
   async *records(
     id: readonly string[] | null,
     report: Progress,
-  ): AsyncGenerator<{ position: Position; record: JsonObject }> {
+  ): AsyncGenerator<{ position: RecordPosition; record: JsonObject }> {
     const input = openInput(this.file);
     const bytes = utf8Of(input, this.#options.encoding);
     const batches = this.isCsv ? this.#rows(bytes, id) : jsonRecords(this.file, bytes);
@@ -203,7 +203,7 @@ class Sample {
     ];
   }
 
-  #rows(bytes: AsyncIterable<Buffer>, id: readonly string[] | null): AsyncIterable<readonly Entry[]> {
+  #rows(bytes: AsyncIterable<Buffer>, id: readonly string[] | null): AsyncIterable<readonly InputEntry[]> {
     return csvRecords(this.file, bytes, {
       idColumn: id?.join() || 'event_id',
       idParts: id ?? [],

@@ -4,7 +4,7 @@ import { Concerns } from '@tidemark/fold/concerns';
 import { findSpareIdField, withNewId } from '@tidemark/ingest/new-id';
 import { counted } from '@tidemark/kernel/counted';
 import { type Reject, parseReject, rejectsTable } from '@tidemark/tables';
-import { type Field, isEventOf, streamName } from '@tidemark/wire';
+import { type RecordField, isEventOf, streamName } from '@tidemark/wire';
 import type { StreamEnds } from '@tidemark/wire/responses';
 import { targetOf } from '../context/contexts.ts';
 import { type Api, type Read, streamRoute } from '../kit/api.ts';
@@ -16,7 +16,7 @@ import { readToHead } from '../reading/to-head.ts';
 import { folderOfTables, tenantOf } from './commands.ts';
 import { fileOf, parseTable, readTable } from './files.ts';
 import { RejectReview } from './reject-review.ts';
-import { isPrinted, type Outcome, RejectsReport } from './rejects-report.ts';
+import { isPrinted, type RejectOutcome, RejectsReport } from './rejects-report.ts';
 
 interface LoggedReject extends Reject {
   readonly arrivedAt: string;
@@ -79,7 +79,7 @@ export async function printRejects(call: Call, table: string): Promise<void> {
 }
 
 /** Reads the table's file if `--new-ids` or `--skip-retries` needs it. */
-function readIdOptions(call: Call, table: string): { idField?: Field; review?: RejectReview } {
+function readIdOptions(call: Call, table: string): { idField?: RecordField; review?: RejectReview } {
   const skipsRetries = call.flags.has('skip-retries');
   if (!call.flags.has('new-ids')) {
     if (skipsRetries) throw usage('--skip-retries needs --new-ids');
@@ -100,7 +100,7 @@ function readIdOptions(call: Call, table: string): { idField?: Field; review?: R
 }
 
 /** Returns a function that says why `--invoices` or `--where` leaves a reject out, or null if neither does. */
-async function readSelection(call: Call, table: string): Promise<(reject: LoggedReject) => Outcome | null> {
+async function readSelection(call: Call, table: string): Promise<(reject: LoggedReject) => RejectOutcome | null> {
   const { where, invoices } = call.values;
   parseFilter(where);
   const headers = invoices === undefined ? [] : await readHeaders(call, invoices, table);

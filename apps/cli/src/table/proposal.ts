@@ -10,14 +10,14 @@ import {
   parseField,
   writeJson,
 } from '@tidemark/wire';
-import { type Decimal, NUMBERS, valueOf } from '../input/csv/cells.ts';
+import { type DecimalNotation, NUMBERS, valueOf } from '../input/csv/cells.ts';
 import { bytesOf } from '../input/csv/rows.ts';
 
 /** Beyond this many different ids, repeats are no longer looked for. */
 const IDS_MAX = 100_000;
 
 /** Where a record is in its file. Lines and records count from 1. */
-export interface Position {
+export interface RecordPosition {
   readonly line: number;
   readonly number: number;
   /** Whether the previous record begins in the same line, as in a JSON array without line breaks. */
@@ -34,7 +34,7 @@ export class IdTrial {
   /** The number of records without an id, and what the first of them lacks. */
   missing: { count: number; readonly first: string } | null = null;
   readonly #allowMissing: boolean;
-  readonly #seen = new Map<string, { readonly position: Position; readonly digest: string }>();
+  readonly #seen = new Map<string, { readonly position: RecordPosition; readonly digest: string }>();
 
   constructor(members: readonly string[], allowMissing: boolean) {
     this.members = members;
@@ -46,7 +46,7 @@ export class IdTrial {
     return this.#seen.size;
   }
 
-  add(position: Position, record: JsonObject): void {
+  add(position: RecordPosition, record: JsonObject): void {
     if (this.objection !== null) return;
     const parts = this.members.map((member) => {
       const found = findIn(record, parseField(member) ?? memberField(member));
@@ -67,7 +67,7 @@ export class IdTrial {
     if (!this.#allowMissing) this.objection = reason;
   }
 
-  #compare(id: string, position: Position, record: JsonObject): void {
+  #compare(id: string, position: RecordPosition, record: JsonObject): void {
     const digest = createHash('sha1').update(writeJson(record)).digest('base64');
     const first = this.#seen.get(id);
     if (first === undefined && this.#seen.size < IDS_MAX) this.#seen.set(id, { position, digest });
@@ -185,7 +185,7 @@ export class SchemaDraft {
   }
 
   /** Adds a row whose cells are all text. The cells of `ids` remain text. */
-  addRow({ members }: JsonObject, ids: readonly string[], decimal: Decimal): void {
+  addRow({ members }: JsonObject, ids: readonly string[], decimal: DecimalNotation): void {
     for (const [name, cell] of members)
       this.#note(name, ids.includes(name) ? 'string' : kindOfCell(String(cell), decimal));
   }
@@ -229,7 +229,7 @@ function kindOfValue(value: JsonValue): Kind {
 const NO_AMOUNT = /^\+|e(?![+-]\d\d?$|-[0-3]\d\d$)|\d{16}/i;
 
 /** A cell is a number only if that loses no information, so 007 is text. */
-function kindOfCell(text: string, decimal: Decimal): Kind {
+function kindOfCell(text: string, decimal: DecimalNotation): Kind {
   const cell = text.trim();
   const value = valueOf(bytesOf(text), NUMBERS, decimal);
   if ('error' in value) return /^[ \t]*(true|false)[ \t]*$/i.test(text) ? 'boolean' : 'string';

@@ -2,7 +2,7 @@ import { withNewId } from '@tidemark/ingest/new-id';
 import type { IdRules } from '@tidemark/ingest/prepare';
 import { type Reject, sameIdError, type TotalRule } from '@tidemark/tables';
 import { memberField, parseField } from '@tidemark/wire';
-import { RejectReview, type Review } from './reject-review.ts';
+import { RejectReview, type RejectVerdict } from './reject-review.ts';
 
 const ID = memberField('id');
 const TIME = memberField('time');
@@ -29,7 +29,7 @@ function rejectWith(fields: object, error = sameIdError('id')): Reject {
   return { id: 'f'.repeat(64), error, text, bytes: text.length };
 }
 
-function reviewAll(rejects: Reject[], stored = [recordWith({})], rules: Partial<IdRules> = {}): Review[] {
+function reviewAll(rejects: Reject[], stored = [recordWith({})], rules: Partial<IdRules> = {}): RejectVerdict[] {
   const table = { dedupe: true, idField: ID, requireId: true, timestamps: [], fold: { totals: [USAGE] }, ...rules };
   const review = new RejectReview(table, ID);
   for (const reject of rejects) review.watch(reject);
@@ -37,7 +37,7 @@ function reviewAll(rejects: Reject[], stored = [recordWith({})], rules: Partial<
   return rejects.map((reject) => review.review(reject));
 }
 
-const kindsOf = (reviews: Review[]): string[] => reviews.map(({ kind }) => kind);
+const kindsOf = (reviews: RejectVerdict[]): string[] => reviews.map(({ kind }) => kind);
 
 test.each([
   [{}, 'retry', []],

@@ -4,9 +4,9 @@ import { withNewId, withoutNewSuffix } from '@tidemark/ingest/new-id';
 import { type IdRules, readAsStored } from '@tidemark/ingest/prepare';
 import { SAME_ID } from '@tidemark/kernel';
 import { type FoldRules, measuredFields, type Reject, usageFieldsOf } from '@tidemark/tables';
-import { type Field, JsonNumber, type JsonObject, type JsonValue, findIn, fingerprintOf } from '@tidemark/wire';
+import { type RecordField, JsonNumber, type JsonObject, type JsonValue, findIn, fingerprintOf } from '@tidemark/wire';
 
-export type Review =
+export type RejectVerdict =
   /** The record broke a rule of the table, and keeps its id. */
   | { readonly kind: 'refused' }
   /** The record has no id by which a retry could be recognised. */
@@ -30,13 +30,13 @@ interface Uses {
 /** Call `watch` for all rejects, then `addStored` for the table's records, and then `review` for each reject. */
 export class RejectReview {
   readonly #table: IdRules;
-  readonly #newIdField: Field;
-  readonly #usageFields: readonly Field[];
-  readonly #amountFields: ReadonlySet<Field>;
+  readonly #newIdField: RecordField;
+  readonly #usageFields: readonly RecordField[];
+  readonly #amountFields: ReadonlySet<RecordField>;
   readonly #usesById = new Map<string, Uses>();
   readonly #importedIds = new Set<string>();
 
-  constructor(table: IdRules & { readonly fold: Pick<FoldRules, 'totals'> }, newIdField: Field) {
+  constructor(table: IdRules & { readonly fold: Pick<FoldRules, 'totals'> }, newIdField: RecordField) {
     // The table may have stopped deduplicating since it kept these rejects.
     this.#table = { ...table, dedupe: true };
     this.#newIdField = newIdField;
@@ -67,7 +67,7 @@ export class RejectReview {
   }
 
   /** Remembers the reject, so that a later one with its id and usage is a `repeat`. */
-  review(reject: Reject): Review {
+  review(reject: Reject): RejectVerdict {
     const renamed = withNewId(reject, this.#newIdField);
     const reused = this.#readReused(reject);
     if (reused === null) return { kind: renamed === reject.text ? 'refused' : 'no_id' };

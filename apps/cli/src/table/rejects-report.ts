@@ -1,9 +1,9 @@
 // Says which rejects `table rejects print` has printed or left out, and why.
 import { counted } from '@tidemark/kernel/counted';
 import { someOf } from '@tidemark/kernel/shortened';
-import type { Review } from './reject-review.ts';
+import type { RejectVerdict } from './reject-review.ts';
 
-export type Outcome = Review | { readonly kind: 'accepted' | 'filtered' | 'unchecked' };
+export type RejectOutcome = RejectVerdict | { readonly kind: 'accepted' | 'filtered' | 'unchecked' };
 
 const LEFT_OUT = {
   accepted: 'that an earlier invoice has accepted',
@@ -13,7 +13,7 @@ const LEFT_OUT = {
   repeat: 'with the id and the usage of an earlier reject',
 };
 
-const REASONS: Record<Outcome['kind'], string> = {
+const REASONS: Record<RejectOutcome['kind'], string> = {
   ...LEFT_OUT,
   other: 'with the id of a stored record, but other usage',
   refused: 'that the table has refused: correct each before the import',
@@ -26,14 +26,14 @@ const RETRIES_NOTE =
   'note: separate events with one id and equal usage look like retries, and so do those that correct a time or ' +
   'replace a voided event: to bill such events, take their lines from the output without --skip-retries';
 
-export const isPrinted = ({ kind }: Outcome): boolean => !(kind in LEFT_OUT);
+export const isPrinted = ({ kind }: RejectOutcome): boolean => !(kind in LEFT_OUT);
 
 /** Counts the rejects by their outcome, and by the fields in which they differ. */
 export class RejectsReport {
   readonly #byReason = new Map<string, { readonly verb: string; readonly ids: Set<string>; count: number }>();
   #hasRetries = false;
 
-  add(outcome: Outcome): void {
+  add(outcome: RejectOutcome): void {
     const fields = 'fields' in outcome ? `; different fields: ${someOf(outcome.fields) || 'none'}` : '';
     const reason = REASONS[outcome.kind] + fields;
     const verb = isPrinted(outcome) ? 'printed' : 'left out';

@@ -1,12 +1,12 @@
 import { PERIODS, SENDER_FORMATS } from '@tidemark/tables';
 import { targetOptions } from '../context/contexts.ts';
-import type { Group } from '../kit/command.ts';
+import type { CommandGroup } from '../kit/command.ts';
 import { ENDPOINT_OPTION } from '../kit/place.ts';
 
 /** Loaded only when a subcommand runs, because the schemas of the files would slow down every other command. */
 const work = () => import('./commands.ts');
 
-export const table: Group = {
+export const table: CommandGroup = {
   summary: 'add tables, and give them totals and indexes',
   options: { 'tenant ID': 'default 0; list shows all' },
   notes: [

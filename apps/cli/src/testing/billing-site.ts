@@ -5,11 +5,11 @@ import { readWatermark } from '@tidemark/fold';
 import { anEvent, aTotal, field, TABLE, TableRig } from '@tidemark/fold/testing';
 import { asFault } from '@tidemark/kernel';
 import { type HttpResponse, json, listenPlainly } from '@tidemark/service-kit/plain';
-import type { FoldRules, Grouping, Period, TotalRule } from '@tidemark/tables';
+import type { FoldRules, Grouping, PeriodUnit, TotalRule } from '@tidemark/tables';
 import { encodePage, type Op } from '@tidemark/wire';
 import { type Printed, printedBy } from './printed.ts';
 
-export function period(zone = 'UTC', every: Period = 'day'): Grouping {
+export function period(zone = 'UTC', every: PeriodUnit = 'day'): Grouping {
   return { kind: 'period', field: field('time'), every, zone };
 }
 

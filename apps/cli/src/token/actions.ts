@@ -1,7 +1,7 @@
 // What the commands of `tidemark token` do and print.
 import type { Call } from '../kit/command.ts';
 import { complain, EXIT, Problem, say, sayAll, sayJson, sayTable, usage } from '../kit/terminal.ts';
-import { changeTokens, type Entry, readEntries } from './file.ts';
+import { changeTokens, type TokenFileEntry, readEntries } from './file.ts';
 import { make } from './make.ts';
 
 const IN_EFFECT = 'services that read this file reload it within 3 seconds';
@@ -38,7 +38,7 @@ export async function revoke(call: Call): Promise<void> {
   const [which] = call.args;
   if (which === undefined) throw usage('give the name or id of the token; tidemark token list shows them');
   const file = fileOf(call);
-  const isMeant = (entry: Entry) => [entry.name, idOf(entry), entry.hash].includes(which);
+  const isMeant = (entry: TokenFileEntry) => [entry.name, idOf(entry), entry.hash].includes(which);
   const before = await changeTokens(file, (entries) => {
     if (entries.some(isMeant)) return entries.filter((entry) => !isMeant(entry));
     // The argument is not repeated, since it may be the token itself.
@@ -57,14 +57,14 @@ function fileOf({ values }: Call): string {
 }
 
 /** A token's id is the first digits of its hash. */
-const idOf = ({ hash }: Entry): string => hash.slice('sha256:'.length).slice(0, 12);
+const idOf = ({ hash }: TokenFileEntry): string => hash.slice('sha256:'.length).slice(0, 12);
 
-function expiryOf({ expires }: Entry): string {
+function expiryOf({ expires }: TokenFileEntry): string {
   if (expires === undefined) return 'never';
   return Date.parse(expires) <= Date.now() ? `${expires} (expired)` : expires;
 }
 
-function rightsOf({ grants, roles = [] }: Entry): string {
+function rightsOf({ grants, roles = [] }: TokenFileEntry): string {
   const named = (what: string, names?: string | readonly string[]) => (names ? ` ${what} ${String(names)}` : '');
   const texts = grants.map(
     ({ actions, tenants, streams }) => `${actions.join()} on${named('tenants', tenants)}${named('streams', streams)}`,

@@ -19,7 +19,7 @@ import { readTokens } from '@tidemark/service-kit/tokens-file';
 import { EXIT, messageOf, Problem, rawJSON } from '../kit/terminal.ts';
 
 /** A token as it is written in the file. */
-export interface Entry {
+export interface TokenFileEntry {
   readonly name: string;
   readonly hash: string;
   readonly expires?: string;
@@ -32,13 +32,13 @@ export interface Entry {
 }
 
 interface Content {
-  readonly tokens?: readonly Entry[];
+  readonly tokens?: readonly TokenFileEntry[];
 }
 
 const LOCK_MS_MAX = 5000;
 const LOCK_AGAIN_MS = 20;
 
-export function readEntries(file: string): readonly Entry[] {
+export function readEntries(file: string): readonly TokenFileEntry[] {
   try {
     return contentOf(file).tokens ?? [];
   } catch (error) {
@@ -53,9 +53,9 @@ export function readEntries(file: string): readonly Entry[] {
  */
 export async function changeTokens(
   file: string,
-  change: (entries: readonly Entry[]) => readonly Entry[],
+  change: (entries: readonly TokenFileEntry[]) => readonly TokenFileEntry[],
   { creates = false } = {},
-): Promise<readonly Entry[]> {
+): Promise<readonly TokenFileEntry[]> {
   try {
     const target = existsSync(file) ? realpathSync(file) : file;
     const lock = `${target}.lock`;

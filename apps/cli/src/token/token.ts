@@ -1,4 +1,4 @@
-import type { Command, Group, Options } from '../kit/command.ts';
+import type { Command, CommandGroup, Options } from '../kit/command.ts';
 
 const OF_A_TOKEN: Options = {
   'name NAME': 'name of the caller, for logs',
@@ -48,7 +48,7 @@ const revoke: Command = {
   run: async (call) => (await actions()).revoke(call),
 };
 
-export const token: Group = {
+export const token: CommandGroup = {
   summary: 'create, list and revoke the tokens in TIDEMARK_TOKENS_FILE',
   commands: { add, list, revoke },
   bare: print,

@@ -1,6 +1,6 @@
-import type { Group } from '../kit/command.ts';
+import type { CommandGroup } from '../kit/command.ts';
 
-export const webhook: Group = {
+export const webhook: CommandGroup = {
   summary: "add a webhook, which posts a stream's events to a URL",
   notes: [
     'It writes RELAY_WEBHOOKS_FILE, or else ./webhooks.json and that setting in ./.env. Edit the file to change a webhook.',

@@ -14,7 +14,7 @@ import {
 import {
   type AnnounceErasure,
   Consumers,
-  DeadLetters,
+  DeadLetterService,
   guardingPartitions,
   Intake,
   PresenceService,
@@ -127,7 +127,7 @@ export async function startRelay(options: SpecRelayOptions = {}) {
     presence: hasPresence ? new PresenceService(new MemoryPresenceBoard(), time) : null,
     events: {
       intake,
-      deadLetters: new DeadLetters(broker, appends, router),
+      deadLetters: new DeadLetterService(broker, appends, router),
       tableIntake: {
         database: lifetime?.database ?? opStore,
         broker,

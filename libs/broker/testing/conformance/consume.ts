@@ -1,5 +1,5 @@
 import { deepEqual, equal, ok, rejects } from 'node:assert/strict';
-import type { Consumer, Delivery } from '../../port.ts';
+import type { QueueConsumer, Delivery } from '../../port.ts';
 import {
   type BrokerCase,
   type BrokerHarness,
@@ -341,7 +341,7 @@ function deliveriesMax(harness: BrokerHarness): number {
 }
 
 /** The delivery of the queue's only message, if it is due. */
-async function takeOnly(harness: BrokerHarness, consumer: Consumer): Promise<Delivery | undefined> {
+async function takeOnly(harness: BrokerHarness, consumer: QueueConsumer): Promise<Delivery | undefined> {
   const [delivery, ...more] = await take(consumer, deliveriesMax(harness));
   deepEqual(more, []);
   return delivery;

@@ -1,6 +1,6 @@
 import { deepEqual, equal, fail, ok } from 'node:assert/strict';
 import type { ConformanceCase } from '@tidemark/kernel/testing';
-import type { Broker, Consumer, Delivery, PublishOutcome } from '../../port.ts';
+import type { Broker, QueueConsumer, Delivery, PublishOutcome } from '../../port.ts';
 import { type HarnessTime, LONG_MS } from './timers.ts';
 
 /** An empty broker. The runner closes what a case leaves open. */
@@ -17,7 +17,7 @@ export const QUEUE_BYTES = 1_000_000n;
 
 export interface Started {
   readonly broker: Broker;
-  readonly worker: Consumer;
+  readonly worker: QueueConsumer;
 }
 
 /** A broker with one queue and a consumer that exists from the start. */
@@ -28,7 +28,7 @@ export async function start(harness: BrokerHarness, bytesMax = QUEUE_BYTES, tena
 }
 
 /** Unless an ack wait is given, a delivery comes again only after a nak. */
-export function join(broker: Broker, name = 'worker', tenant = TENANT, ackWaitMs = LONG_MS): Promise<Consumer> {
+export function join(broker: Broker, name = 'worker', tenant = TENANT, ackWaitMs = LONG_MS): Promise<QueueConsumer> {
   return broker.consume(tenant, { name, ackWaitMs });
 }
 
@@ -47,11 +47,11 @@ export async function expectKind(kind: PublishOutcome['kind'], publishing: Promi
 }
 
 /** What can be fetched without waiting. */
-export function take(consumer: Consumer, max = 1000): Promise<readonly Delivery[]> {
+export function take(consumer: QueueConsumer, max = 1000): Promise<readonly Delivery[]> {
   return consumer.fetch(max, 0);
 }
 
-export async function takeOne(consumer: Consumer): Promise<Delivery> {
+export async function takeOne(consumer: QueueConsumer): Promise<Delivery> {
   const [delivery, ...more] = await take(consumer);
   ok(delivery && more.length === 0, 'exactly one delivery');
   return delivery;
@@ -66,7 +66,7 @@ export function textsOf(deliveries: readonly Delivery[]): string[] {
 }
 
 /** Acks all that can be fetched now; their bodies in queue order. */
-export async function drain(worker: Consumer): Promise<string[]> {
+export async function drain(worker: QueueConsumer): Promise<string[]> {
   const texts: string[] = [];
   for (;;) {
     const deliveries = await worker.fetch(1000, 0);

@@ -1,5 +1,5 @@
 import { deepEqual, equal, ok } from 'node:assert/strict';
-import type { Consumer, Delivery } from '../../port.ts';
+import type { QueueConsumer, Delivery } from '../../port.ts';
 import {
   type BrokerCase,
   TENANT,
@@ -128,6 +128,6 @@ export const queueCases: readonly BrokerCase[] = [
 ];
 
 /** Sorted, because another case checks the order. */
-async function takeInOrder(consumer: Consumer): Promise<Delivery[]> {
+async function takeInOrder(consumer: QueueConsumer): Promise<Delivery[]> {
   return [...(await take(consumer))].sort((one, other) => Number(one.seq - other.seq));
 }

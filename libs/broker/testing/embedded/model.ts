@@ -2,7 +2,7 @@
 import { deepStrictEqual } from 'node:assert';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { MemoryBroker, MemoryQueues } from '../index.ts';
-import type { Broker, Consumer, Delivery, PublishOutcome } from '../../port.ts';
+import type { Broker, QueueConsumer, Delivery, PublishOutcome } from '../../port.ts';
 import { ACK_WAIT_MS, type SpecQueue, TENANT, TOPIC } from './queue.ts';
 
 const STEPS = 120;
@@ -63,7 +63,7 @@ async function publish(side: Side, at: number, amount: number, random: SeededRan
 class Side {
   readonly #open: () => Promise<Broker>;
   #brokers: Broker[] = [];
-  readonly #consumers = new Map<string, Consumer>();
+  readonly #consumers = new Map<string, QueueConsumer>();
   readonly #places = new Map<bigint, number>();
   readonly #fetched = new Map<string, Delivery[]>();
 
@@ -78,7 +78,7 @@ class Side {
     return broker;
   }
 
-  async consumer(at: number, name: string): Promise<Consumer> {
+  async consumer(at: number, name: string): Promise<QueueConsumer> {
     const known = this.#consumers.get(`${at} ${name}`);
     const consumer = known ?? (await (await this.broker(at)).consume(TENANT, { name, ackWaitMs: ACK_WAIT_MS }));
     this.#consumers.set(`${at} ${name}`, consumer);

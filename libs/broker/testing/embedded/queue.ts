@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { drain, publish, TENANT, textsOf, TOPIC } from '../conformance/harness.ts';
-import type { Broker, Consumer, PublishOutcome } from '../../port.ts';
+import type { Broker, QueueConsumer, PublishOutcome } from '../../port.ts';
 import { type BrokerHarness, passManualTime } from '../index.ts';
 import { type EmbeddedBrokerOptions, connectEmbeddedBroker } from '../../embedded/index.ts';
 
@@ -47,7 +47,7 @@ export class SpecQueue implements BrokerHarness {
   async start(
     options: Partial<EmbeddedBrokerOptions> = {},
     bytesMax = 1n << 30n,
-  ): Promise<{ broker: Broker; worker: Consumer }> {
+  ): Promise<{ broker: Broker; worker: QueueConsumer }> {
     const broker = await this.open(options);
     await broker.openQueue(TENANT, bytesMax);
     return { broker, worker: await broker.consume(TENANT, { name: 'worker', ackWaitMs: ACK_WAIT_MS }) };

@@ -1,5 +1,5 @@
 import type {
-  Consumer,
+  QueueConsumer,
   ConsumerOptions,
   Delivery,
   PublishOptions,
@@ -153,7 +153,7 @@ export const lifeMutants: Readonly<Record<string, MemoryParts>> = {
   processesDoNotShare: withBroker(
     class extends MemoryBroker {
       readonly #number = processes++;
-      override consume(queueName: string, options: ConsumerOptions): Promise<Consumer> {
+      override consume(queueName: string, options: ConsumerOptions): Promise<QueueConsumer> {
         return super.consume(queueName, { ...options, name: `${options.name} of process ${this.#number}` });
       }
     },

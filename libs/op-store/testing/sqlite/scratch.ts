@@ -8,7 +8,7 @@ import type { Op } from '@tidemark/wire';
 import Database from 'better-sqlite3';
 import { cellsOf, OP_COLUMN_NAMES, OP_COLUMNS } from '../../op-columns.ts';
 import type { SharedStore } from '../processes.ts';
-import type { Append, Batch, Outcome, Writer, WriterSettings } from '../../sqlite/commands.ts';
+import type { Append, CommandBatch, CommandOutcome, Writer, WriterSettings } from '../../sqlite/commands.ts';
 import { SqliteConnection } from '../../sqlite/connection.ts';
 import { connectSqlite, type SqliteStores, storesOn } from '../../sqlite/index.ts';
 import { LogWriter, openToWrite } from '../../sqlite/log-writer.ts';
@@ -81,7 +81,7 @@ export function anAppend(stream: string, ...ops: readonly Op[]): Append {
 }
 
 /** What the writer's thread answers to an append of new ops. */
-export function stored(...seqs: readonly bigint[]): Outcome {
+export function stored(...seqs: readonly bigint[]): CommandOutcome {
   return { kind: 'done', answer: { seqs, existing: [] } };
 }
 
@@ -93,7 +93,7 @@ export class InlineWriter implements Writer {
     this.#writer = new LogWriter(settings, open);
   }
 
-  async write({ commands, first }: Batch) {
+  async write({ commands, first }: CommandBatch) {
     return this.#writer.write(commands, first);
   }
 

@@ -9,7 +9,7 @@ import { asFault } from '@tidemark/kernel';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { MemoryOpStore, anOp, writeLayout } from '@tidemark/op-store/testing';
 import { systemClock, systemSleeper } from '@tidemark/service-kit';
-import { type Grouping, type Period, type TotalRule, type WrittenTotal, deriveRollups } from '@tidemark/tables';
+import { type Grouping, type PeriodUnit, type TotalRule, type WrittenTotal, deriveRollups } from '@tidemark/tables';
 import type { Views } from '@tidemark/views';
 import { type Op, type QueryParameters, memberField } from '@tidemark/wire';
 
@@ -78,7 +78,7 @@ function chooseTotal(choices: Choices, seed: number): WrittenTotal {
   const zone = ZONES[seed % ZONES.length]!;
   const time = {
     field: choices.maybe(0.9, 'time'),
-    every: choices.pick<Period>(['day', 'day', 'hour', 'minute']),
+    every: choices.pick<PeriodUnit>(['day', 'day', 'hour', 'minute']),
     zone,
   };
   const arrival = { every: 'day', zone: choices.pick([zone, zone, 'UTC']) } as const;

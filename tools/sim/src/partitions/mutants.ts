@@ -1,5 +1,5 @@
 /** Routings, splits and merges that are tempting and wrong, each as a change to what the real code is given. */
-import type { Consumer } from '@tidemark/broker';
+import type { QueueConsumer } from '@tidemark/broker';
 import { waitForHeads, waitForOp } from '@tidemark/fold';
 import { Router, type RouterOptions } from '@tidemark/relay';
 import { decodeEvent, decodeMarker, type Layout, partitionName } from '@tidemark/wire';
@@ -68,7 +68,7 @@ export const PARTITION_MUTANTS: Readonly<Record<string, PartitionMutant & ReadMu
     broker: (broker) => ({
       async consume(...asked) {
         const consumer = await broker.consume(...asked);
-        const fetch: Consumer['fetch'] = async (...page) => {
+        const fetch: QueueConsumer['fetch'] = async (...page) => {
           const fetched = await consumer.fetch(...page);
           const markers = fetched.filter(({ body }) => decodeMarker(body) !== null);
           if (markers.length > 0) await consumer.ack(markers);

@@ -1,4 +1,4 @@
-import type { Broker, Consumer } from '@tidemark/broker';
+import type { Broker, QueueConsumer } from '@tidemark/broker';
 import { MemoryBroker } from '@tidemark/broker/testing';
 import { MemoryDedupeStore, MemoryDeduplicator } from '@tidemark/dedupe/testing';
 import { fixedTables, IngestService, openTable } from '@tidemark/ingest';
@@ -126,7 +126,8 @@ export class PartitionWorld {
       acquireLease: (...asked) => remote.acquireLease(...asked).then((lease) => lease && reach(lease)),
       consume: async (...asked) => {
         const consumer = reach(await remote.consume(...asked));
-        const fetch: Consumer['fetch'] = (...page) => this.#mishap(process, 0.004).then(() => consumer.fetch(...page));
+        const fetch: QueueConsumer['fetch'] = (...page) =>
+          this.#mishap(process, 0.004).then(() => consumer.fetch(...page));
         return overriding(consumer, { fetch });
       },
     };

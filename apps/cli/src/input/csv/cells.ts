@@ -21,7 +21,7 @@ export const NUMBERS: ColumnType = { types: ['number'], empty: 'null' };
  * The decimal mark. `unsure` means that none was given, in a file that probably comes from a country with decimal
  * commas.
  */
-export type Decimal = 'point' | 'comma' | 'plain' | 'unsure';
+export type DecimalNotation = 'point' | 'comma' | 'plain' | 'unsure';
 
 /** The cell as JSON text, or null if it becomes no member. An error is worded to continue a sentence about the cell. */
 export type CellValue = { readonly json: string | null } | Omit<Unreadable, 'line'>;
@@ -29,7 +29,7 @@ export type CellValue = { readonly json: string | null } | Omit<Unreadable, 'lin
 /** What R, databases and spreadsheets write for a missing value. */
 const MISSING = /^(NA|N\/A|n\/a|#N\/A|NULL|null|\\N)$/;
 
-export function valueOf(cell: string, { types, empty }: ColumnType, decimal: Decimal): CellValue {
+export function valueOf(cell: string, { types, empty }: ColumnType, decimal: DecimalNotation): CellValue {
   if (types[0] === 'text' && (cell !== '' || empty === 'text')) return { json: JSON.stringify(cell) };
   const bare = trimmed(cell);
   if (bare === '' || MISSING.test(bare)) return { json: empty === 'null' ? 'null' : null };
@@ -43,7 +43,7 @@ export const isAmbiguous = (cell: string): boolean => /^[+-]?[1-9]\d{0,2}\.\d{3}
 /**
  * Matches the sign, whole part, fraction and exponent. Digits may be grouped in threes if the decimal mark is known.
  */
-const NUMBER: Readonly<Record<Decimal, RegExp>> = {
+const NUMBER: Readonly<Record<DecimalNotation, RegExp>> = {
   plain: /^([+-]?)(0|[1-9]\d*|(?=\.))(?:\.(\d+))?([eE][+-]?\d+)?$/,
   unsure: /^([+-]?)(0|[1-9]\d*|(?=\.))(?:\.(\d+))?([eE][+-]?\d+)?$/,
   point: /^([+-]?)(0|[1-9]\d*|[1-9]\d{0,2}(?:[,'’ \xa0\u202f]\d{3})+|(?=\.))(?:\.(\d+))?([eE][+-]?\d+)?$/,
@@ -51,10 +51,13 @@ const NUMBER: Readonly<Record<Decimal, RegExp>> = {
 };
 
 /** Returns the decimal marks with which the text is a number. */
-export const findDecimalMarks = (text: string): Decimal[] =>
+export const findDecimalMarks = (text: string): DecimalNotation[] =>
   (['comma', 'point'] as const).filter((mark) => NUMBER[mark].test(text));
 
-export function parseNumber(cell: string, decimal: Decimal): { readonly json: string } | { readonly error: string } {
+export function parseNumber(
+  cell: string,
+  decimal: DecimalNotation,
+): { readonly json: string } | { readonly error: string } {
   if (decimal === 'unsure' && isAmbiguous(cell)) return { error: describeAmbiguous(cell) };
   const match = NUMBER[decimal].exec(cell);
   if (match === null) return { error: whyNoNumber(cell, decimal) };
@@ -69,7 +72,7 @@ function describeAmbiguous(cell: string): string {
   return `may mean ${whole}: if so, give --decimal ${thousands}, and otherwise --decimal ${fraction}`;
 }
 
-function whyNoNumber(cell: string, decimal: Decimal): string {
+function whyNoNumber(cell: string, decimal: DecimalNotation): string {
   if (isAmbiguous(cell.replace(',', '.'))) return describeAmbiguous(cell);
   const marks = findDecimalMarks(cell);
   const cure = marks.length === 0 ? '' : `: give ${marks.map((mark) => `--decimal ${mark}`).join(', or ')}`;

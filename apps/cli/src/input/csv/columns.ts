@@ -1,18 +1,18 @@
 import { JsonObject } from '@tidemark/wire';
-import { type Entry, entryOf } from '../input.ts';
+import { type InputEntry, entryOf } from '../input.ts';
 import { splitMoney } from '../money.ts';
 import { Problem, shortened } from '../../kit/terminal.ts';
 import {
   type CellValue,
   type ColumnType,
-  type Decimal,
+  type DecimalNotation,
   findDecimalMarks,
   isAmbiguous,
   NUMBERS,
   TEXT,
   valueOf,
 } from './cells.ts';
-import type { Header } from './header.ts';
+import type { CsvHeader } from './header.ts';
 import { bytesOf, textOf, trimmed } from './rows.ts';
 
 /** What the cells become. */
@@ -22,7 +22,7 @@ export interface ColumnOptions {
   /** The types of the other columns, by name. The default is text. */
   readonly types?: ReadonlyMap<string, ColumnType>;
   /** The decimal mark of numbers. Without it, only numbers that have one meaning are read. */
-  readonly decimal?: Decimal | undefined;
+  readonly decimal?: DecimalNotation | undefined;
   /** Columns whose texts the caller reads as amounts, such as `$1.50`. */
   readonly amounts?: readonly string[] | undefined;
   /** Columns by which the `where` of a total selects rows. */
@@ -31,7 +31,7 @@ export interface ColumnOptions {
   readonly keepsCells?: boolean;
 }
 
-export interface Column {
+export interface CsvColumn {
   /** Empty if the column has no name. */
   readonly name: string;
   readonly type: ColumnType;
@@ -39,32 +39,32 @@ export interface Column {
 }
 
 /** Tells the user how the file was read, once for each `topic`. */
-export type Note = (topic: string, line: number, text: string) => void;
+export type NoteCallback = (topic: string, line: number, text: string) => void;
 
 /** Matches a long number that a spreadsheet has rounded. Different ids would become duplicates. */
 const ROUNDED = /^\d([.,]\d+)?E\+\d\d$/;
 const TOTAL = /^((grand |sub)?totals?:?|sub-?total .*)$/i;
 
 /** Turns the rows below a header into records. */
-export class Columns {
-  readonly all: readonly Column[];
+export class CsvColumns {
+  readonly all: readonly CsvColumn[];
   /** How many cells a row needs. */
   readonly cellsMin: number;
-  readonly #header: Header;
+  readonly #header: CsvHeader;
   readonly #known: ReadonlySet<string>;
   /** The beginning of each member, as bytes. */
   readonly #keys: readonly string[];
-  readonly decimal: Decimal;
-  readonly #note: Note;
+  readonly decimal: DecimalNotation;
+  readonly #note: NoteCallback;
   readonly #amounts: readonly string[];
   readonly #filters: readonly string[];
   readonly #keepsCells: boolean;
 
   constructor(
     file: string,
-    header: Header,
+    header: CsvHeader,
     { numbers, types, decimal, amounts = [], filters = [], keepsCells = false }: ColumnOptions,
-    note: Note,
+    note: NoteCallback,
   ) {
     const names = header.names.map((name, at) => header.ids.get(at) ?? textOf(name));
     const twice = names.find((name, at) => name !== '' && names.indexOf(name) < at);
@@ -100,7 +100,7 @@ export class Columns {
     return hasId || named.size === this.#known.size;
   }
 
-  read(line: number, cells: readonly string[]): Entry {
+  read(line: number, cells: readonly string[]): InputEntry {
     if (cells.length < this.cellsMin) return { line, error: `the row has ${cells.length} of ${this.cellsMin} cells` };
     const members: string[] = [];
     for (const [at, cell] of cells.entries()) {
@@ -116,7 +116,7 @@ export class Columns {
     return { line, text: entry.text, cells: new JsonObject(written) };
   }
 
-  #valueOf(line: number, column: Column, given: string): CellValue {
+  #valueOf(line: number, column: CsvColumn, given: string): CellValue {
     const { name, type, isId } = column;
     const cell = isId ? trimmed(given) : given;
     if (isId && ROUNDED.test(cell)) return { error: 'is a rounded id: export the column as text' };
@@ -131,7 +131,7 @@ export class Columns {
   }
 
   /** Decides whether a cell that does not fit the type of its column stays text. */
-  #unfit(line: number, { name, type }: Column, cell: string, error: string): CellValue {
+  #unfit(line: number, { name, type }: CsvColumn, cell: string, error: string): CellValue {
     const text = textOf(trimmed(cell));
     const { number } = splitMoney(text);
     const isNumber = type.types.includes('number') && findDecimalMarks(number).length > 0;

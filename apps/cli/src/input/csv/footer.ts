@@ -1,4 +1,4 @@
-import type { Entry } from '../input.ts';
+import type { InputEntry } from '../input.ts';
 import { textOf, trimmed } from './rows.ts';
 
 const SUM_WORDS = [
@@ -17,10 +17,10 @@ const HELD_MAX = 20;
 /**
  * Holds back rows that look like sums or a footer. They are records if a usual row follows, and refused if none does.
  */
-export class Footer {
+export class CsvFooter {
   readonly #idAt: number | undefined;
   readonly #width: number;
-  #held: { readonly entry: Entry; readonly label: string }[] = [];
+  #held: { readonly entry: InputEntry; readonly label: string }[] = [];
   #rows = 0;
   #hasSpacedLabels = false;
   #isAfterGap = false;
@@ -36,7 +36,7 @@ export class Footer {
   }
 
   /** Takes the next row, and returns the entries that are certain now. */
-  pass(entry: Entry, cells: readonly string[]): Entry[] {
+  pass(entry: InputEntry, cells: readonly string[]): InputEntry[] {
     const filled = cells.filter((cell) => trimmed(cell) !== '');
     const label = textOf(trimmed(cells[this.#idAt ?? -1] ?? '') || trimmed(filled[0] ?? ''));
     if (this.#rows > 0 && this.#isSuspect(label, filled.length) && this.#held.length < HELD_MAX) {
@@ -50,7 +50,7 @@ export class Footer {
   }
 
   /** Call this at the end of the table. It returns an error for each row that is still held back. */
-  end(): Entry[] {
+  end(): InputEntry[] {
     return this.#held.splice(0).map(({ entry: { line }, label }) => {
       const what = `${JSON.stringify(label.slice(0, 80))} is treated as a row of sums or a footer`;
       return { line, error: `${what}: remove the row, or move it up if it is a record` };

@@ -12,7 +12,7 @@ export interface HeaderOptions {
   readonly allowMissingIds: boolean;
 }
 
-export interface Header extends Syntax {
+export interface CsvHeader extends Syntax {
   readonly line: number;
   /** Where it begins and ends in the text. */
   readonly start: number;
@@ -37,7 +37,7 @@ export function findHeader(
   head: string,
   more: 'coming' | 'later' | 'never',
   options: HeaderOptions,
-): Header | null {
+): CsvHeader | null {
   const lines = readLines(head.slice(0, HEAD_BYTES), more === 'never' && head.length <= HEAD_BYTES, options);
   const readings = lines.flat();
   const withId = readings.find(({ ids }) => ids.size > 0);
@@ -52,12 +52,12 @@ export function findHeader(
 }
 
 /** Reads each non-empty line with every delimiter. The readings with the most cells come first. */
-function readLines(head: string, isLast: boolean, options: HeaderOptions): Header[][] {
-  const lines: Header[][] = [];
+function readLines(head: string, isLast: boolean, options: HeaderOptions): CsvHeader[][] {
+  const lines: CsvHeader[][] = [];
   for (const { 0: text, index: start } of head.matchAll(/^.+/gm)) {
     if (/^"?(sep=|$)/.test(trimmed(text.replace(BYTE_ORDER_MARK, '')))) continue;
     const line = 1 + countLines(head.slice(0, start));
-    const readings = DELIMITERS.flatMap((delimiter): Header[] => {
+    const readings = DELIMITERS.flatMap((delimiter): CsvHeader[] => {
       const isSpaced = delimiter !== '\t' && text.replace(/"[^"]*"/g, '""').includes(`${delimiter} `);
       const row = readRow(head, start, { delimiter, isSpaced }, isLast);
       // With a delimiter other than the file's, the line's quotes appear misplaced.
@@ -80,10 +80,15 @@ function idsIn(names: readonly string[], { idColumn, idParts = [] }: HeaderOptio
 /** Normalises a name, so that `Event ID` matches `event_id`. */
 export const loose = (name: string): string => name.toLowerCase().replace(/[\s_-]/g, '');
 
-const filledIn = ({ names }: Header): number => names.filter((name) => name !== '').length;
+const filledIn = ({ names }: CsvHeader): number => names.filter((name) => name !== '').length;
 
 /** A title is narrower than the table, or stands apart. */
-function belowTitles(file: string, found: Header, readings: readonly Header[], { idColumn }: HeaderOptions): Header {
+function belowTitles(
+  file: string,
+  found: CsvHeader,
+  readings: readonly CsvHeader[],
+  { idColumn }: HeaderOptions,
+): CsvHeader {
   const above = readings.findLast(({ start, delimiter }) => start < found.start && delimiter === found.delimiter);
   if (above?.line !== found.line - 1 || filledIn(above) < Math.max(2, found.names.length)) return found;
   const cure = 'remove them, or name the column of the ids with --id';
@@ -94,7 +99,7 @@ function belowTitles(file: string, found: Header, readings: readonly Header[], {
  * Without an id to go by, a title is narrower than the table. It is a single cell, or in a block of such narrow rows
  * above an empty line.
  */
-function firstBelowTitles(rows: readonly Header[]): Header {
+function firstBelowTitles(rows: readonly CsvHeader[]): CsvHeader {
   const endsBlock = rows.map((row, at) => {
     const next = rows[at + 1];
     return next !== undefined && (next.line > row.line + 1 || !filledIn(next));
@@ -103,24 +108,24 @@ function firstBelowTitles(rows: readonly Header[]): Header {
   // A short table may have fewer rows than its titles.
   const lastBlock = rows.slice(endsBlock.lastIndexOf(true) + 1).filter((row) => filledIn(row) > 0);
   const width = Math.max(usual, tableWidth(lastBlock));
-  const isNarrow = (row: Header): boolean => filledIn(row) < width && !isIndexed(row);
-  function isTitle(row: Header, at: number): boolean {
+  const isNarrow = (row: CsvHeader): boolean => filledIn(row) < width && !isIndexed(row);
+  function isTitle(row: CsvHeader, at: number): boolean {
     if (filledIn(row) <= 1) return isNarrow(row);
     const end = endsBlock.indexOf(true, at);
     return end >= 0 && rows.slice(at, end + 1).every(isNarrow);
   }
   const header = rows.find((row, at) => !isTitle(row, at)) ?? rows[0]!;
   // A block that names the same columns is an earlier part of the table, and skipping it would lose its rows.
-  const sharesColumns = ({ names }: Header): boolean =>
+  const sharesColumns = ({ names }: CsvHeader): boolean =>
     names.filter((name) => name !== '' && header.names.includes(name)).length > 1;
   return rows.slice(0, rows.indexOf(header)).find(sharesColumns) ?? header;
 }
 
 /** Returns 0 unless the rows are a header and at least one record, all with the same number of cells. */
-function tableWidth([header, ...records]: readonly Header[]): number {
+function tableWidth([header, ...records]: readonly CsvHeader[]): number {
   if (header === undefined || records.length === 0) return 0;
   return records.every(({ names }) => names.length === header.names.length) ? filledIn(header) : 0;
 }
 
 /** Returns true for a header with an unnamed column of row numbers and one other column. */
-const isIndexed = ({ names }: Header): boolean => names.length === 2 && names[0] === '' && names[1] !== '';
+const isIndexed = ({ names }: CsvHeader): boolean => names.length === 2 && names[0] === '' && names[1] !== '';

@@ -1,16 +1,16 @@
 import { setTimeout } from 'node:timers/promises';
 import { INGEST_BODY_BYTES_MAX } from '@tidemark/kernel';
-import type { Decimal } from './cells.ts';
-import { type Column, type ColumnOptions, Columns, type Note } from './columns.ts';
-import { Footer } from './footer.ts';
-import { findHeader, type Header, type HeaderOptions } from './header.ts';
-import { BYTE_ORDER_MARK, readRow, type Row, type Syntax, trimmed } from './rows.ts';
-import { type Chunks, countLines, type Entry } from '../input.ts';
+import type { DecimalNotation } from './cells.ts';
+import { type CsvColumn, type ColumnOptions, CsvColumns, type NoteCallback } from './columns.ts';
+import { CsvFooter } from './footer.ts';
+import { findHeader, type CsvHeader, type HeaderOptions } from './header.ts';
+import { BYTE_ORDER_MARK, readRow, type CsvRow, type Syntax, trimmed } from './rows.ts';
+import { type Chunks, countLines, type InputEntry } from '../input.ts';
 import { Problem } from '../../kit/terminal.ts';
 
 export interface CsvOptions extends HeaderOptions, ColumnOptions {
   /** Called with the columns that have names, before the first record. */
-  readonly found?: (line: number, columns: readonly Column[], decimal: Decimal) => void;
+  readonly found?: (line: number, columns: readonly CsvColumn[], decimal: DecimalNotation) => void;
   /** Receives warnings about how the file was read. */
   readonly warn?: (line: number, text: string) => void;
 }
@@ -19,7 +19,11 @@ export interface CsvOptions extends HeaderOptions, ColumnOptions {
  * One object for each row below the header, as soon as the row has arrived. Cells stay text unless the options give
  * them a type, so that no date, decimal comma or leading zero is misread.
  */
-export async function* csvRecords(name: string, chunks: Chunks, options: CsvOptions): AsyncGenerator<readonly Entry[]> {
+export async function* csvRecords(
+  name: string,
+  chunks: Chunks,
+  options: CsvOptions,
+): AsyncGenerator<readonly InputEntry[]> {
   const source = new Source(chunks);
   try {
     const header = await readHeader(name, source, options);
@@ -77,7 +81,7 @@ class Source {
 const PAUSE_MS = 250;
 
 /** Returns null if the file is empty. */
-async function readHeader(name: string, source: Source, options: CsvOptions): Promise<Header | null> {
+async function readHeader(name: string, source: Source, options: CsvOptions): Promise<CsvHeader | null> {
   for (;;) {
     await source.more();
     const { text, isOver } = source;
@@ -100,23 +104,23 @@ const DOUBTS = {
 class Table {
   readonly #name: string;
   readonly #syntax: Syntax;
-  readonly #columns: Columns;
-  readonly #footer: Footer;
-  readonly #note: Note;
+  readonly #columns: CsvColumns;
+  readonly #footer: CsvFooter;
+  readonly #note: NoteCallback;
   #line: number;
 
-  constructor(name: string, header: Header, head: string, options: CsvOptions) {
+  constructor(name: string, header: CsvHeader, head: string, options: CsvOptions) {
     const noted = new Set<string>();
     this.#note = (topic, line, text) => {
       if (!noted.has(topic)) options.warn?.(line, text);
       noted.add(topic);
     };
     this.#name = name;
-    this.#columns = new Columns(name, header, options, this.#note);
+    this.#columns = new CsvColumns(name, header, options, this.#note);
     this.#syntax = { delimiter: header.delimiter, isSpaced: header.isSpaced, width: this.#columns.cellsMin };
     const named = this.#columns.all.filter((column) => column.name !== '');
     const [idAt] = header.ids.keys();
-    this.#footer = new Footer(idAt, named.length);
+    this.#footer = new CsvFooter(idAt, named.length);
     this.#line = 1 + countLines(head.slice(0, header.end));
     options.found?.(header.line, named, this.#columns.decimal);
     if (idAt === undefined && named.some((column) => /^[-\d.,:/T ]*\d$|@/.test(column.name)))
@@ -128,8 +132,8 @@ class Table {
   }
 
   /** Reads the complete rows of the text, which stop at `end`. `broken` says why nothing more can be read. */
-  take(text: string, isLast: boolean): { entries: Entry[]; end: number; broken?: Problem } {
-    const entries: Entry[] = [];
+  take(text: string, isLast: boolean): { entries: InputEntry[]; end: number; broken?: Problem } {
+    const entries: InputEntry[] = [];
     let end = 0;
     const broken = (why: string) => ({
       entries: [...entries, ...this.#footer.end()],
@@ -151,7 +155,7 @@ class Table {
     return { entries, end };
   }
 
-  #entriesOf({ cells, doubt }: Row): Entry[] {
+  #entriesOf({ cells, doubt }: CsvRow): InputEntry[] {
     if (doubt !== undefined) this.#note(doubt, this.#line, DOUBTS[doubt]);
     if (this.#columns.isHeader(cells)) return this.#footer.end();
     if (cells.some((cell) => trimmed(cell) !== ''))

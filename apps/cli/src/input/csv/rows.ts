@@ -8,7 +8,7 @@ export interface Syntax {
   readonly width?: number;
 }
 
-export interface Row {
+export interface CsvRow {
   readonly cells: readonly string[];
   /** Where the next row begins. */
   readonly end: number;
@@ -17,7 +17,7 @@ export interface Row {
 }
 
 /** `cut`: more text is needed. `misquoted`: where the row ends cannot be known. */
-export type Reading = Row | 'cut' | 'misquoted';
+export type CsvRowResult = CsvRow | 'cut' | 'misquoted';
 
 export const BYTE_ORDER_MARK = '\xef\xbb\xbf';
 
@@ -25,7 +25,7 @@ export const BYTE_ORDER_MARK = '\xef\xbb\xbf';
  * Reads the row that begins at `from`. `isLast` means that no more text follows. A quote inside a cell, as in
  * `5" nail`, is ordinary text.
  */
-export function readRow(text: string, from: number, syntax: Syntax, isLast: boolean): Reading {
+export function readRow(text: string, from: number, syntax: Syntax, isLast: boolean): CsvRowResult {
   // Concatenated files have a byte order mark before each header.
   const start = text.startsWith(BYTE_ORDER_MARK, from) ? from + BYTE_ORDER_MARK.length : from;
   const first = lineAt(text, start, isLast);
@@ -65,9 +65,9 @@ const isWhole = (line: string, { delimiter, width = Infinity }: Syntax): boolean
  * Most programs write TSV without quoting, so complete rows take precedence over quotes. Returns null if the quotes
  * decide.
  */
-function tabbedLine(text: string, { line, end }: Line, syntax: Syntax, isLast: boolean): Row | 'cut' | null {
+function tabbedLine(text: string, { line, end }: Line, syntax: Syntax, isLast: boolean): CsvRow | 'cut' | null {
   if (!isWhole(line, syntax)) return null;
-  const unquoted = (readCells(line, 0, syntax, true) as Row).cells;
+  const unquoted = (readCells(line, 0, syntax, true) as CsvRow).cells;
   const cells = unquoted.length < (syntax.width ?? 0) ? line.split('\t') : unquoted;
   const isOpen = readCells(`${line}\n`, 0, syntax, false) === 'cut';
   if (!isOpen) return { cells, end };
@@ -77,7 +77,7 @@ function tabbedLine(text: string, { line, end }: Line, syntax: Syntax, isLast: b
   return isWhole(next.line, syntax) ? { cells, end, doubt: 'parted' } : null;
 }
 
-function readCells(text: string, start: number, syntax: Syntax, isLast: boolean): Reading {
+function readCells(text: string, start: number, syntax: Syntax, isLast: boolean): CsvRowResult {
   const { delimiter, isSpaced } = syntax;
   const cells: string[] = [];
   for (let at = start; ; at++) {
@@ -120,14 +120,14 @@ function quotedCell(text: string, start: number, delimiter: string, isLast: bool
 }
 
 /** In prose a space follows a comma, and in rows it does not. */
-function joinsRows(source: string, { cells }: Row, syntax: Syntax): boolean {
+function joinsRows(source: string, { cells }: CsvRow, syntax: Syntax): boolean {
   const lines = source.split(/[\r\n]+/).filter((line) => line !== '');
   const isProse = !syntax.isSpaced && cells.some((cell) => /[\r\n]/.test(cell) && /[,;] /.test(cell));
   return !isProse && isWhole(lines[0] ?? '', syntax) && isWhole(lines.at(-1) ?? '', syntax);
 }
 
 /** Two quotes that each fill a cell are marks for "the same as above", and enclose nothing. */
-function joined(row: Row, { delimiter }: Syntax): Reading {
+function joined(row: CsvRow, { delimiter }: Syntax): CsvRowResult {
   const isDitto = (cell: string) =>
     /[\r\n]/.test(cell) && endsCell(cell[0], delimiter) && endsCell(cell.at(-1), delimiter);
   return row.cells.some(isDitto) ? 'misquoted' : { ...row, doubt: 'joined' };

@@ -3,7 +3,7 @@ import { type CommandSettings, OP_LOGS } from '@tidemark/stores/settings';
 import { usage } from '../../kit/terminal.ts';
 
 const PARTS = ['documents', 'ids', 'queue'] as const;
-export type Part = (typeof PARTS)[number];
+export type MovablePart = (typeof PARTS)[number];
 
 type Store = CommandSettings['RELAY_STORE'];
 
@@ -15,8 +15,8 @@ type Choices = Pick<
 
 type FoldSource = Partial<Record<'FOLD_FEED' | 'FOLD_OPS_TABLE' | 'FOLD_SQLITE_FILE', string>>;
 
-export interface Plan {
-  readonly moves: Readonly<Record<Part, boolean>>;
+export interface MovePlan {
+  readonly moves: Readonly<Record<MovablePart, boolean>>;
   /** What the services need afterwards, in addition to the settings that they have. */
   readonly changes: Choices & FoldSource;
 }
@@ -25,7 +25,7 @@ export interface Plan {
  * A part moves with the log if it is in the same store. DynamoDB has no queue. The queue moves only together with the
  * ids, whose keys depend on the erasures that it counts.
  */
-export function planOf(now: CommandSettings, target: string | undefined, keep = ''): Plan {
+export function planOf(now: CommandSettings, target: string | undefined, keep = ''): MovePlan {
   const [from, to] = [now.RELAY_STORE, OP_LOGS.find((store) => store === target)];
   if (to === undefined) throw usage(`give the store to move to: ${OP_LOGS.join(', ')}; see --help`);
   if (!OP_LOGS.includes(from)) throw usage(`RELAY_STORE: must be one of ${OP_LOGS.join(', ')}`);

@@ -1,7 +1,7 @@
 // What `tidemark log move` prints.
 import type { Moved, MoveProgress } from '@tidemark/lifetime';
 import { say, sayJson } from '../../kit/terminal.ts';
-import type { Plan } from './plan.ts';
+import type { MovePlan } from './plan.ts';
 import type { Site } from './site.ts';
 
 /** What has moved with the log, under the names that `--json` prints. */
@@ -24,7 +24,7 @@ export function progressText({ phase, streams, copiedOps, comparedOps }: MovePro
 const DYNAMODB_CEILING =
   'on DynamoDB one table or stream takes at most 245 events a second, or 122 of 2 KB: split a busier table with tidemark table partition';
 
-export function sayPlan({ moves }: Plan, source: Site, target: Site): void {
+export function sayPlan({ moves }: MovePlan, source: Site, target: Site): void {
   for (const part of ['log', 'documents', 'ids', 'queue'] as const) {
     const [from, to] = [source.place(part), target.place(part)];
     say(part === 'log' || moves[part] ? `${part}: from ${from} to ${to}` : `${part}: left in ${from}`);
@@ -32,7 +32,7 @@ export function sayPlan({ moves }: Plan, source: Site, target: Site): void {
   if (target.settings.RELAY_STORE === 'dynamodb') say(DYNAMODB_CEILING);
 }
 
-export function sayResult(moved: Moved, along: MovedAlong, { changes }: Plan, json: boolean): void {
+export function sayResult(moved: Moved, along: MovedAlong, { changes }: MovePlan, json: boolean): void {
   const { kind, streams, copiedOps, comparedOps } = moved;
   const settings = kind === 'copied' ? null : changes;
   if (json)

@@ -13,7 +13,7 @@ import { type CommandSettings, relayPostgres, storePlace } from '@tidemark/store
 import { openViews } from '@tidemark/stores/views';
 import type { Views } from '@tidemark/views';
 import { NO_METRICS, PARTS } from '../../wiring.ts';
-import type { Part } from './plan.ts';
+import type { MovablePart } from './plan.ts';
 
 /** A scan of the ids takes longer than ingest may wait for one of them. */
 const DEDUPE_TIMEOUT_MS = 30_000;
@@ -29,7 +29,7 @@ export class Site {
   }
 
   /** Describes where the part is, without secrets. */
-  place(part: Part | 'log'): string {
+  place(part: MovablePart | 'log'): string {
     const { settings } = this;
     const [url, file] = [settings.DATABASE_URL, this.file(part) ?? ''];
     switch (part) {
@@ -45,7 +45,7 @@ export class Site {
   }
 
   /** Returns the part's file, or null if the part is on a server. */
-  file(part: Part | 'log'): string | null {
+  file(part: MovablePart | 'log'): string | null {
     const { settings } = this;
     switch (part) {
       case 'log':
@@ -60,7 +60,7 @@ export class Site {
   }
 
   /** Opening a missing file would make an empty store of it. */
-  lacks(part: Part | 'log'): boolean {
+  lacks(part: MovablePart | 'log'): boolean {
     const file = this.file(part);
     return file !== null && !existsSync(file);
   }

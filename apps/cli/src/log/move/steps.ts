@@ -30,7 +30,7 @@ import {
 import { PARTS, writerSettings } from '../../wiring.ts';
 import { reducersOf } from '../reducers.ts';
 import { deadLettersIn, moveIdsOf, QueueDrain, unsealQueue } from './events.ts';
-import { type Part, type Plan, planOf } from './plan.ts';
+import { type MovablePart, type MovePlan, planOf } from './plan.ts';
 import { ENDINGS, type MovedAlong, progressText, sayPlan, sayResult } from './report.ts';
 import { Site } from './site.ts';
 
@@ -66,12 +66,12 @@ function settingsOf(env: NodeJS.ProcessEnv): CommandSettings {
 
 class Move {
   readonly #call: Call;
-  readonly #plan: Plan;
+  readonly #plan: MovePlan;
   readonly #source: Site;
   readonly #target: Site;
   readonly #along: MovedAlong = { views: 0, queued_events: 0, ids: 0, forgotten_ids: 0 };
 
-  constructor(call: Call, plan: Plan, source: Site, target: Site) {
+  constructor(call: Call, plan: MovePlan, source: Site, target: Site) {
     this.#call = call;
     this.#plan = plan;
     this.#source = source;
@@ -157,7 +157,7 @@ class Move {
       );
   }
 
-  #has(part: Part): boolean {
+  #has(part: MovablePart): boolean {
     return this.#plan.moves[part] && !this.#source.lacks(part);
   }
 
