@@ -13,7 +13,7 @@ const DECIDERS = {
   'libs/billing/decide.ts': 1,
   'libs/fold/epochs/epoch-step.ts': 0,
   'libs/fold/epochs/table-step.ts': 1,
-  'libs/fold/project/watermark.ts': 11,
+  'libs/fold/watermark/watermark.ts': 11,
   'libs/ingest/permission.ts': 0,
   'libs/ingest/settle.ts': 0,
   'libs/lifetime/retention/cut-step.ts': 0,

@@ -14,7 +14,7 @@ import { deletedLamportOf, deletedMember, documentMembers } from '../read/docume
 import { type Reducer, Reducers, revisionsOf } from '../reducers/reducer.ts';
 import { canRebuild } from '../epochs/rebuilds.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
-import type { TotalsNotices } from '../totals/notices.ts';
+import type { TotalsNotices } from '../read/notices.ts';
 import { hasReducersOf } from '../totals/revisions.ts';
 import { refusedForTable } from '../read/merge.ts';
 import { OpDigests } from './op-digests.ts';

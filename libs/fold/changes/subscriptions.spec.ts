@@ -6,7 +6,7 @@ import { MemoryViews } from '@tidemark/views/testing';
 import { findDocuments } from '../read/documents.ts';
 import { FoldOperator } from '../operator/fold-operator.ts';
 import type { FoldWorker } from '../worker/fold-worker.ts';
-import { MarkSaver } from '../project/mark-saver.ts';
+import { MarkSaver } from '../epochs/mark-saver.ts';
 import type { Reducer } from '../reducers/reducer.ts';
 import { withBuiltIn } from '../reducers/undeclared.ts';
 import { Rig } from '../testing/rig.ts';

@@ -1,6 +1,6 @@
 import type { Revisions, SeqRange, StoredMark } from '@tidemark/views';
-import { without } from '../project/seq-ranges.ts';
-import { knowsSeqs } from '../project/watermark.ts';
+import { without } from '../watermark/seq-ranges.ts';
+import { knowsSeqs } from '../watermark/watermark.ts';
 import { type RevisionOrder, compareRevisions } from '../reducers/reducer.ts';
 import {
   type Removal,

@@ -1,12 +1,12 @@
 import { Fault, type Logger } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
 import { type SeqRange, type StoredMark, updateMark } from '@tidemark/views';
-import type { MarkSaver } from '../project/mark-saver.ts';
+import type { MarkSaver } from './mark-saver.ts';
 import { compareRevisions } from '../reducers/reducer.ts';
 import { findDroppedVoids } from '../totals/comparison.ts';
 import { shownRevisions, haveSameTotals, revisionOf, withRevision, definitionIn } from '../totals/revisions.ts';
 import { describeVoids } from '../totals/void-warnings.ts';
-import type { FoldMetrics } from '../worker/report.ts';
+import type { FoldMetrics } from '../report.ts';
 import { type EpochFacts, type EpochStep, type StartReason, isRebuildable, nextEpochStep } from './epoch-step.ts';
 import { inheritLostCommits, type LossParts } from './lost-commits.ts';
 import { SwitchGate, type SwitchGateOptions } from './switch-gate.ts';

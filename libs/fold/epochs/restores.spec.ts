@@ -5,7 +5,7 @@ import { eventReducer } from '../reducers/event-reducer.ts';
 import { anEvent, REVISIONS, Rig } from '../testing/rig.ts';
 import { Subscriber, subscriptionsOf } from '../testing/subscriber.ts';
 import { repairView, wrongDocuments } from '../operator/verify-view.ts';
-import { emptyWatermark } from '../project/watermark.ts';
+import { emptyWatermark } from '../watermark/watermark.ts';
 
 const S = 's';
 const BASE = 1000n;

@@ -1,7 +1,7 @@
 import type { Gap, OpStore, StreamLifetime } from '@tidemark/op-store';
 import type { SeqRange, StoredMark, Views } from '@tidemark/views';
 import type { Logger } from '@tidemark/kernel';
-import type { MarkSaver } from '../project/mark-saver.ts';
+import type { MarkSaver } from './mark-saver.ts';
 import type { Rebuilds } from './rebuilds.ts';
 import type { RowSearches } from './row-searches.ts';
 

@@ -1,6 +1,6 @@
 import type { OpStore } from '@tidemark/op-store';
 import { type Revisions, type StoredMark, type ViewState, type Views, NO_NOTES, updateMark } from '@tidemark/views';
-import { countOf, without } from '../project/seq-ranges.ts';
+import { countOf, without } from '../watermark/seq-ranges.ts';
 import {
   type StreamRevisions,
   definitionTextIn,

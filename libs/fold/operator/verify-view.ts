@@ -13,7 +13,7 @@ import { documentMembers } from '../read/documents.ts';
 import { OpProjector } from '../project/op-projector.ts';
 import { canRebuild } from '../epochs/rebuilds.ts';
 import { digestsOf, type Reducer, Reducers, revisionsOf } from '../reducers/reducer.ts';
-import { NO_METRICS, SILENT_LOG } from '../worker/report.ts';
+import { NO_METRICS, SILENT_LOG } from '../report.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
 import { StreamProjector } from '../project/stream-projector.ts';
 import { obsoleteKinds } from '../epochs/removed-rows.ts';
@@ -24,7 +24,7 @@ import { Groups } from '../totals/group-cache.ts';
 import { StreamRevisions, hasReducersOf } from '../totals/revisions.ts';
 import { Tally } from '../totals/tally.ts';
 import { haveSameSources, unmatched, type ViewDifference } from './view-difference.ts';
-import { RANGES_MAX } from '../project/watermark.ts';
+import { RANGES_MAX } from '../watermark/watermark.ts';
 
 export interface VerifyViewOptions {
   readonly opStore: OpStore;

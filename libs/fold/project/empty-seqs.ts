@@ -6,8 +6,8 @@
 import type { SeqRange, StoredMark } from '@tidemark/views';
 import { parsePartitionName, parseStreamName } from '@tidemark/wire';
 import type { RestoreParts } from '../epochs/restores.ts';
-import type { EmptySeqs } from './mark-saver.ts';
-import { holds, joined, without } from './seq-ranges.ts';
+import type { EmptySeqs } from '../epochs/mark-saver.ts';
+import { holds, joined, without } from '../watermark/seq-ranges.ts';
 
 type Parts = Pick<RestoreParts, 'opStore' | 'views' | 'timelines'>;
 

@@ -4,7 +4,7 @@ import type { StoredMark } from '@tidemark/views';
 import { SearchPending } from '../epochs/row-searches.ts';
 import { HoleProjector, OPS_REMOVED, PAGE_BYTES_MAX, type FoldStep } from './holes.ts';
 import { PageRun, type PageRunParts, type PausedRuns } from './page-run.ts';
-import { raiseFloor } from './watermark.ts';
+import { raiseFloor } from '../watermark/watermark.ts';
 
 export interface EpochProjectorParts extends PageRunParts {
   readonly paused: PausedRuns;

@@ -3,12 +3,12 @@ import type { SeenOp } from '@tidemark/op-store';
 import type { Hole, SeqRange, StoredMark, WatermarkState } from '@tidemark/views';
 import { I64_MAX } from '@tidemark/wire';
 import { classifyEmptySeqs } from './empty-seqs.ts';
-import type { EmptySeqs, Uncovered } from './mark-saver.ts';
+import type { EmptySeqs, Uncovered } from '../epochs/mark-saver.ts';
 import type { OpCounts, OpProjector } from './op-projector.ts';
-import type { SeqEnd } from '../worker/report.ts';
+import type { SeqEnd } from '../report.ts';
 import { crossJumps, type RestoreParts } from '../epochs/restores.ts';
-import { countOf, holds, joined, runsOf, without } from './seq-ranges.ts';
-import { cover, coverAll, extendToHead, skip, topOf, withFloor } from './watermark.ts';
+import { countOf, holds, joined, runsOf, without } from '../watermark/seq-ranges.ts';
+import { cover, coverAll, extendToHead, skip, topOf, withFloor } from '../watermark/watermark.ts';
 
 /** What every step of folding an epoch needs. */
 export interface StepParts extends RestoreParts {

@@ -2,9 +2,9 @@ import { type Clock, Fault, type Logger, unreachable } from '@tidemark/kernel';
 import type { SeenOp } from '@tidemark/op-store';
 import { RefusedChanges, type StoredMark, type ViewChange, type Views } from '@tidemark/views';
 import { opTraceparent } from '@tidemark/wire';
-import type { Uncovered } from './mark-saver.ts';
+import type { Uncovered } from '../epochs/mark-saver.ts';
 import type { Reduced, Reducers } from '../reducers/reducer.ts';
-import type { FoldMetrics, OpEnd } from '../worker/report.ts';
+import type { FoldMetrics, OpEnd } from '../report.ts';
 import { epochRulesOf } from '../totals/epoch-totals.ts';
 
 export type OpCounts = Readonly<Record<OpEnd, number>>;

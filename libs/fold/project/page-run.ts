@@ -3,10 +3,10 @@ import type { StoredMark, WatermarkState } from '@tidemark/views';
 import type { Tracer } from '@tidemark/kernel';
 import { traceparentsOf } from '@tidemark/wire';
 import { type FoldStep, type StepParts, passMissing } from './holes.ts';
-import type { EmptySeqs, Uncovered } from './mark-saver.ts';
-import { runsOf, without } from './seq-ranges.ts';
+import type { EmptySeqs, Uncovered } from '../epochs/mark-saver.ts';
+import { runsOf, without } from '../watermark/seq-ranges.ts';
 import type { Counting, TotalsProjector } from '../totals/totals-projector.ts';
-import { coverAll, unknownOf, withFloor } from './watermark.ts';
+import { coverAll, unknownOf, withFloor } from '../watermark/watermark.ts';
 
 export interface PageRunParts extends StepParts {
   readonly totals: TotalsProjector;

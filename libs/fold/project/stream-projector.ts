@@ -9,10 +9,10 @@ import {
   startOfEpoch,
   updateMark,
 } from '@tidemark/views';
-import { BuildProjector, type BuildProgress } from '../epochs/build-projector.ts';
+import { BuildProjector, type BuildProgress } from './build-projector.ts';
 import { EpochProjector, type EpochTurn } from './epoch-projector.ts';
 import { HoleProjector, type StepCounts, someSkipped } from './holes.ts';
-import { MarkSaver, withNotes } from './mark-saver.ts';
+import { MarkSaver, withNotes } from '../epochs/mark-saver.ts';
 import { OpProjector } from './op-projector.ts';
 import { PausedRuns } from './page-run.ts';
 import { isOutdated } from '../epochs/epoch-step.ts';
@@ -20,13 +20,13 @@ import { type ComparedMark, compareWithLog } from '../epochs/lost-commits.ts';
 import { missedErasure } from '../epochs/missed-erasure.ts';
 import { Rebuilds, type RebuildsOptions, canRebuild } from '../epochs/rebuilds.ts';
 import { ANY_DOMAIN, type Reducers } from '../reducers/reducer.ts';
-import type { FoldMetrics } from '../worker/report.ts';
+import type { FoldMetrics } from '../report.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
 import { RowSearches } from '../epochs/row-searches.ts';
-import { without } from './seq-ranges.ts';
+import { without } from '../watermark/seq-ranges.ts';
 import { type StreamRevisions, entryIn, hasReducersOf, withTotals } from '../totals/revisions.ts';
 import { TotalsProjector } from '../totals/totals-projector.ts';
-import { emptyWatermark } from './watermark.ts';
+import { emptyWatermark } from '../watermark/watermark.ts';
 
 export interface StreamProjectorOptions extends Pick<RebuildsOptions, 'partitions'> {
   readonly opStore: OpStore;

@@ -2,9 +2,9 @@ import type { Views } from '@tidemark/views';
 import type { QueryWarning } from '@tidemark/wire';
 import { MergedViews } from '../read/merge.ts';
 import type { TableMarks } from '../read/table-marks.ts';
-import { definitionWarning, eventsText, named, omissionWarnings } from '../totals/warnings.ts';
-import { readGaps } from '../totals/gaps.ts';
-import type { TotalsNotices } from '../totals/notices.ts';
+import { definitionWarning, eventsText, named, omissionWarnings } from '../read/warnings.ts';
+import { readGaps } from '../read/gaps.ts';
+import type { TotalsNotices } from '../read/notices.ts';
 import type { Total } from '../totals/total.ts';
 import { Scan } from './scan.ts';
 

@@ -5,7 +5,7 @@ import { findDocuments, findDocument, readWatermark, renderField } from './docum
 import { eventReducer } from '../reducers/event-reducer.ts';
 import { Reducers } from '../reducers/reducer.ts';
 import { anEvent } from '../testing/rig.ts';
-import { emptyWatermark } from '../project/watermark.ts';
+import { emptyWatermark } from '../watermark/watermark.ts';
 
 const STREAM = '0.events';
 

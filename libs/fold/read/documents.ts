@@ -15,12 +15,12 @@ import {
 import { quoteJson } from '@tidemark/wire';
 import type { BuildProgress, EpochProgress, Hole, Kinds, Watermark } from '@tidemark/wire/responses';
 import { GAPS } from '../totals/gaps.ts';
-import { type TotalsNotices, totalOf } from '../totals/notices.ts';
+import { type TotalsNotices, totalOf } from './notices.ts';
 import { definitionIn, shownRevisions } from '../totals/revisions.ts';
 import { lackingOpsOf } from '../totals/uncounted.ts';
 import { type MergedDocument, MergedViews, type Reader, mergeWatermarks, notMergeable } from './merge.ts';
 import { TableMarks } from './table-marks.ts';
-import { emptyWatermark } from '../project/watermark.ts';
+import { emptyWatermark } from '../watermark/watermark.ts';
 
 // What readers get over HTTP, as JSON text. Values are inserted as they were written, and 64-bit integers as integers.
 // The mark is read before the documents, so `folded_through` never promises more than the documents next to it hold

@@ -7,7 +7,7 @@ import * as fc from 'fast-check';
 import { findDocument } from '../read/documents.ts';
 import { eventReducer } from './event-reducer.ts';
 import { Reducers } from './reducer.ts';
-import { emptyWatermark } from '../project/watermark.ts';
+import { emptyWatermark } from '../watermark/watermark.ts';
 import type { LoadedReducers } from './compile.ts';
 import { loadReducers } from './load.ts';
 

@@ -9,8 +9,8 @@ import type { Op } from '@tidemark/wire';
 import { eventReducer } from '../reducers/event-reducer.ts';
 import { FoldWorker, type FoldWorkerOptions } from '../worker/fold-worker.ts';
 import { Reducers, revisionsOf } from '../reducers/reducer.ts';
-import type { EpochEvent, SeqEnd } from '../worker/report.ts';
-import { emptyWatermark } from '../project/watermark.ts';
+import type { EpochEvent, SeqEnd } from '../report.ts';
+import { emptyWatermark } from '../watermark/watermark.ts';
 
 /** The revisions of the reducers that a rig's workers have by default. */
 export const REVISIONS = revisionsOf([eventReducer]);

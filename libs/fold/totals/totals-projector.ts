@@ -1,7 +1,7 @@
 import type { OpStore, SeenOp } from '@tidemark/op-store';
 import type { SeqRange, StoredMark, Views, WatermarkState } from '@tidemark/views';
-import { joined, without } from '../project/seq-ranges.ts';
-import { withFloor } from '../project/watermark.ts';
+import { joined, without } from '../watermark/seq-ranges.ts';
+import { withFloor } from '../watermark/watermark.ts';
 import { totalsOf } from './epoch-totals.ts';
 import { GroupCache } from './group-cache.ts';
 import { Tally } from './tally.ts';

@@ -1,6 +1,6 @@
 import type { ParkedOp, SeqRange, StoredMark, Views } from '@tidemark/views';
 import type { QueryWarning } from '@tidemark/wire';
-import { countOf, joined, runsOf } from '../project/seq-ranges.ts';
+import { countOf, joined, runsOf } from '../watermark/seq-ranges.ts';
 
 const PAGE_OPS = 100;
 /** Every read of a total checks its parked ops, so that work is bounded. */

@@ -1,5 +1,5 @@
 import type { FeedBatch } from '@tidemark/feed';
-import type { StuckStream } from './report.ts';
+import type { StuckStream } from '../report.ts';
 
 /** A stream that has, or may have, ops above its mark. Times are of the monotonic clock. */
 export interface Task {

@@ -6,7 +6,7 @@ import { MemoryViews } from '@tidemark/views/testing';
 import type { Op } from '@tidemark/wire';
 import type { FoldWorker } from './fold-worker.ts';
 import { HoldingOpStore, REVISIONS, Rig, SmallBatchFeed, anEvent, settle } from '../testing/rig.ts';
-import { emptyWatermark } from '../project/watermark.ts';
+import { emptyWatermark } from '../watermark/watermark.ts';
 
 const A = '0.a';
 const B = '0.b';

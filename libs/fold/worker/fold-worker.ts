@@ -19,19 +19,26 @@ import { BackgroundTasks } from './background-tasks.ts';
 import { WorkSharing } from './work-sharing.ts';
 import { MarkWatch, type OnMark, type MarkWaitResult } from '../read/mark-watch.ts';
 import { type Reducer, Reducers, digestsOf, revisionsOf } from '../reducers/reducer.ts';
-import { type FoldMetrics, type FoldStatus, MarkFindings, NO_METRICS, SILENT_LOG, type StuckStream } from './report.ts';
+import {
+  type FoldMetrics,
+  type FoldStatus,
+  MarkFindings,
+  NO_METRICS,
+  SILENT_LOG,
+  type StuckStream,
+} from '../report.ts';
 import { type FoldTimelines, jumpedAbove } from '../epochs/restores.ts';
-import { countOf } from '../project/seq-ranges.ts';
+import { countOf } from '../watermark/seq-ranges.ts';
 import { isOutdated } from '../epochs/epoch-step.ts';
 import { RemovedRows, obsoleteKinds } from '../epochs/removed-rows.ts';
 import { type Due, StreamProjector } from '../project/stream-projector.ts';
-import { Partitions } from './partitions.ts';
+import { Partitions } from '../epochs/partitions.ts';
 import { SlowWork } from './slow-work.ts';
 import { WatermarkSweep } from './sweep.ts';
 import type { Membership } from './team.ts';
-import { TotalsNotices } from '../totals/notices.ts';
+import { TotalsNotices } from '../read/notices.ts';
 import { StreamRevisions } from '../totals/revisions.ts';
-import { RANGES_MAX } from '../project/watermark.ts';
+import { RANGES_MAX } from '../watermark/watermark.ts';
 
 export interface FoldWorkerOptions extends Runtime {
   readonly feed: Feed;

@@ -2,7 +2,7 @@ import { type BackoffShape, type Logger, type Runtime, WaitQueue, asFault, backo
 import { type OpStore, type StreamHead, headsOf } from '@tidemark/op-store';
 import type { ViewState, StoredMark, Views } from '@tidemark/views';
 import type { Backlog } from './backlog.ts';
-import type { Partitions } from './partitions.ts';
+import type { Partitions } from '../epochs/partitions.ts';
 import { isOutdated } from '../epochs/epoch-step.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
 import type { StreamRevisions } from '../totals/revisions.ts';

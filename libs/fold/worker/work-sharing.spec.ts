@@ -9,11 +9,11 @@ import { MemoryRoster } from '@tidemark/views/testing';
 import { FoldOperator } from '../operator/fold-operator.ts';
 import type { FoldWorkerOptions } from './fold-worker.ts';
 import { eventReducer } from '../reducers/event-reducer.ts';
-import { NO_METRICS } from './report.ts';
+import { NO_METRICS } from '../report.ts';
 import { placeOf } from './team.ts';
 import { REVISIONS, Rig, anEvent } from '../testing/rig.ts';
 import { MemoryTables, PER_CUSTOMER, aRide, bodyOfRides, range, replacing, shownTotals } from '../testing/totals.ts';
-import { emptyWatermark } from '../project/watermark.ts';
+import { emptyWatermark } from '../watermark/watermark.ts';
 
 const LEASE_MS = 3000;
 const STREAMS = range(1, 24).map((nth) => `${nth}.events`);

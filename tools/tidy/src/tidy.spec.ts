@@ -10,6 +10,7 @@ import {
   purityRules,
 } from './code-rules.ts';
 import { dependencyRules, guaranteeRules, markdownRules, wordRules } from './document-rules.ts';
+import { foldLayerRules } from './layer-rules.ts';
 import { type SourceFile, repository } from './source.ts';
 import { releaseNameRules, versionRules } from './version-rules.ts';
 
@@ -23,6 +24,7 @@ describe('the repository', () => {
     ['names and tags its packages by their folder', packageRules],
     ['reads the date and draws random bytes only in apps and service-kit', purityRules],
     ['imports adapters and test code only where they belong', importRules],
+    ['keeps the layers of libs/fold', foldLayerRules],
     ['has one version', versionRules],
     ['names no release in its guides', releaseNameRules],
     ['explains every dependency', dependencyRules],
@@ -46,6 +48,16 @@ describe('the repository', () => {
 /** A tiny tree: paths and texts. */
 const tree = (texts: Record<string, string>): SourceFile[] =>
   Object.entries(texts).map(([name, text]) => ({ path: name, text }));
+
+test.each([
+  ['read', 'totals', 0],
+  ['totals', 'read', 1],
+  ['read', 'project', 1],
+  ['unknown', 'totals', 1],
+])('in libs/fold, an import in %s from %s makes %d findings', (own, other, count) => {
+  const files = tree({ [`libs/fold/${own}/x.ts`]: `import type { Y } from '../${other}/y.ts';` });
+  expect(foldLayerRules(files)).toHaveLength(count);
+});
 
 test.each(['// ', '  /** ', '   * ', '{/* '])('a comment that begins with "%s" may have 120 columns', (opening) => {
   const found = (columns: number) =>

@@ -6,7 +6,7 @@ import { findDocuments } from '../../read/documents.ts';
 import { Reducers } from '../../reducers/reducer.ts';
 import { compileDeclaration } from '../../reducers/compile.ts';
 import { parseDeclaration } from '../../reducers/declaration.ts';
-import { emptyWatermark } from '../../project/watermark.ts';
+import { emptyWatermark } from '../../watermark/watermark.ts';
 import type { Folded } from './canonical.ts';
 
 const file = resolve(import.meta.dirname, '../../../../docs/examples/tasks.json');

@@ -1,5 +1,5 @@
 import type { TotalRule } from '@tidemark/tables';
-import { findDocument, findDocuments, readWatermark } from '../read/documents.ts';
+import { findDocument, findDocuments, readWatermark } from './documents.ts';
 import { FoldOperator } from '../operator/fold-operator.ts';
 import type { FoldWorker } from '../worker/fold-worker.ts';
 import { eventReducer, withRecords } from '../reducers/event-reducer.ts';

@@ -1,9 +1,9 @@
 import type { Logger } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
 import type { SeqRange, StoredMark } from '@tidemark/views';
-import type { EpochProjector } from '../project/epoch-projector.ts';
-import type { HoleProjector } from '../project/holes.ts';
-import type { Rebuilds } from './rebuilds.ts';
+import type { EpochProjector } from './epoch-projector.ts';
+import type { HoleProjector } from './holes.ts';
+import type { Rebuilds } from '../epochs/rebuilds.ts';
 
 export interface BuildProjectorOptions {
   readonly opStore: OpStore;

@@ -2,8 +2,8 @@ import type { FoldRules } from '@tidemark/tables';
 import type { StoredMark } from '@tidemark/views';
 import { isRebuildable } from '../epochs/epoch-step.ts';
 import type { RebuildObstacle, StreamEpochFacts } from '../epochs/table-step.ts';
-import type { Rules } from '../worker/partitions.ts';
-import { findDroppedVoids, isSameVoid } from './comparison.ts';
+import type { Rules } from '../epochs/partitions.ts';
+import { findDroppedVoids, isSameVoid } from '../totals/comparison.ts';
 import {
   type Definition,
   definitionIn,
@@ -14,8 +14,8 @@ import {
   kindsOf,
   replaces,
   revisionOf,
-} from './revisions.ts';
-import { describeVoids } from './void-warnings.ts';
+} from '../totals/revisions.ts';
+import { describeVoids } from '../totals/void-warnings.ts';
 
 const NO_FILE =
   'its totals stay active, but this fold-worker has no file of its table; check TIDEMARK_TABLES_DIR, or end the totals with a file that has none and a higher "revision"';

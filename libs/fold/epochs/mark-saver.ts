@@ -9,12 +9,12 @@ import {
   updateMark,
 } from '@tidemark/views';
 import { compareRevisions } from '../reducers/reducer.ts';
-import type { FoldMetrics } from '../worker/report.ts';
-import { joined, without } from './seq-ranges.ts';
+import type { FoldMetrics } from '../report.ts';
+import { joined, without } from '../watermark/seq-ranges.ts';
 import { totalsOf } from '../totals/epoch-totals.ts';
 import { type Counting, type TotalsProjector, passedWithoutProof, unproved } from '../totals/totals-projector.ts';
 import { UNCOUNTED_RANGES_MAX } from '../totals/uncounted.ts';
-import { isCovered, knows, union } from './watermark.ts';
+import { isCovered, knows, union } from '../watermark/watermark.ts';
 
 export interface MarkSaverOptions {
   readonly views: Views;

@@ -1,8 +1,8 @@
 import type { Fault, Logger } from '@tidemark/kernel';
 import type { Revisions, StoredMark } from '@tidemark/views';
 import type { GapReason } from '@tidemark/wire';
-import { type Reducer, digestsOf, revisionsOf } from '../reducers/reducer.ts';
-import { withoutTotals } from '../totals/revisions.ts';
+import { type Reducer, digestsOf, revisionsOf } from './reducers/reducer.ts';
+import { withoutTotals } from './totals/revisions.ts';
 
 /** What became of an op that the mark passed. */
 export type OpEnd = 'folded' | 'not_folded' | 'parked';

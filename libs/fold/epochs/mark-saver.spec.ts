@@ -2,9 +2,9 @@ import type { StoredMark, WatermarkState } from '@tidemark/views';
 import { MemoryOpStore } from '@tidemark/op-store/testing';
 import { MemoryViews } from '@tidemark/views/testing';
 import { MarkSaver } from './mark-saver.ts';
-import { NO_METRICS } from '../worker/report.ts';
+import { NO_METRICS } from '../report.ts';
 import { TotalsProjector } from '../totals/totals-projector.ts';
-import { emptyWatermark } from './watermark.ts';
+import { emptyWatermark } from '../watermark/watermark.ts';
 
 const STREAM = '0.events';
 const NONE: StoredMark = { watermark: emptyWatermark(), epoch: 1, version: 0, revisions: new Map() };

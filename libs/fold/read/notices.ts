@@ -7,16 +7,25 @@ import { lostCommitsWarnings } from '../epochs/lost-commits.ts';
 import { type ErasureParts, missedErasure } from '../epochs/missed-erasure.ts';
 import { readStreamFacts } from '../epochs/table-facts.ts';
 import { type RebuildObstacle, findObstacle } from '../epochs/table-step.ts';
-import { TableMarks } from '../read/table-marks.ts';
-import { LOG_WAIT_MS, type Partitions, type Rules } from '../worker/partitions.ts';
+import { TableMarks } from './table-marks.ts';
+import { LOG_WAIT_MS, type Partitions, type Rules } from '../epochs/partitions.ts';
 import { findWarnings, messagesOf, omissionWarnings } from './warnings.ts';
 import { describeDisagreement, describeDivergence } from './disagreement.ts';
-import { totalsOf } from './epoch-totals.ts';
-import { GAPS, readGaps } from './gaps.ts';
-import { definitionIn, definitionOf, entryIn, removedIn, replaces, hasDefinition, isSameTotal } from './revisions.ts';
-import { BODY, type Total } from './total.ts';
-import { heldBackText, uncountedWarning } from './uncounted.ts';
-import { futureVoidWarnings } from './void-warnings.ts';
+import { totalsOf } from '../totals/epoch-totals.ts';
+import { GAPS } from '../totals/gaps.ts';
+import { readGaps } from './gaps.ts';
+import {
+  definitionIn,
+  definitionOf,
+  entryIn,
+  removedIn,
+  replaces,
+  hasDefinition,
+  isSameTotal,
+} from '../totals/revisions.ts';
+import { BODY, type Total } from '../totals/total.ts';
+import { heldBackText, uncountedWarning } from '../totals/uncounted.ts';
+import { futureVoidWarnings } from '../totals/void-warnings.ts';
 
 export interface TotalsNoticesOptions extends ErasureParts {
   readonly partitions: Partitions;

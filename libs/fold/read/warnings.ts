@@ -1,10 +1,10 @@
 import { quoteShort } from '@tidemark/kernel';
 import { type Document, textTimeWarningOf } from '@tidemark/views';
 import type { QueryWarning, TotalGap } from '@tidemark/wire';
-import type { MergedDocument } from '../read/merge.ts';
-import { AMOUNT_DIGITS_MAX, shortestSpelling } from './decimal.ts';
-import { GROUP_ID_BYTES_MAX, isTooLong } from './group-id.ts';
-import { BODY, type Figures, type Total } from './total.ts';
+import type { MergedDocument } from './merge.ts';
+import { AMOUNT_DIGITS_MAX, shortestSpelling } from '../totals/decimal.ts';
+import { GROUP_ID_BYTES_MAX, isTooLong } from '../totals/group-id.ts';
+import { BODY, type Figures, type Total } from '../totals/total.ts';
 
 /** A warning is a header, and proxies allow a few kilobytes for all of them. */
 const DOUBTS_MAX = 3;

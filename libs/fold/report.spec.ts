@@ -1,8 +1,8 @@
-import { eventReducer } from '../reducers/event-reducer.ts';
-import { FoldOperator } from '../operator/fold-operator.ts';
-import { readWatermark } from '../read/documents.ts';
-import type { Reducer } from '../reducers/reducer.ts';
-import { Rig, anEvent, settle } from '../testing/rig.ts';
+import { eventReducer } from './reducers/event-reducer.ts';
+import { FoldOperator } from './operator/fold-operator.ts';
+import { readWatermark } from './read/documents.ts';
+import type { Reducer } from './reducers/reducer.ts';
+import { Rig, anEvent, settle } from './testing/rig.ts';
 
 const A = '0.a';
 
