@@ -9,7 +9,8 @@ export { guardingPartitions, Partitioned, refuseIfSplit } from './partitioned.ts
 export { Router, type RouterOptions } from './partitions/router.ts';
 export { PresenceService } from './presence.ts';
 export { type AboveHead, type Loss, PullService, type PullServiceOptions } from './pull.ts';
-export { type HeadDiffers, type Pushed, PushService, StreamWriter, type StreamWriterOptions } from './push.ts';
+export { type HeadDiffers, type PushResult, PushService } from './push.ts';
+export { StreamWriter, type StreamWriterOptions } from './stream-writer.ts';
 export { type EventLog, withAppend } from './stream-intake.ts';
 export { Wakeups, type WakeupsOptions, wakingAppends } from './wakeups.ts';
 export type { Webhook } from './webhooks/entry.ts';

@@ -4,7 +4,7 @@ import type { AppendOutcome, ConditionalOutcome } from '@tidemark/op-store';
 import { MemoryOpStore, anOp, readAll, someOps } from '@tidemark/op-store/testing';
 import type { Op } from '@tidemark/wire';
 import fc from 'fast-check';
-import { Deadlines, StreamWriter, type StreamWriterOptions } from './push.ts';
+import { Deadlines, StreamWriter, type StreamWriterOptions } from './stream-writer.ts';
 
 /** A store whose appends wait until the test lets them go on. */
 class GatedStore extends MemoryOpStore {
