@@ -96,10 +96,10 @@ export interface OpStore {
    * stored; a retry of the whole call finds them. Ops that {@link refusal} refuses must not be given. Concurrent calls
    * may share a transaction; each succeeds or fails alone.
    *
-   * `unwanted` aborts when the caller no longer waits. A store that needs several transactions then starts no further
+   * `signal` aborts when the caller no longer waits. A store that needs several transactions then starts no further
    * one and rejects with `deadline`; what was stored stays.
    */
-  append(stream: string, ops: readonly Op[], unwanted?: AbortSignal): Promise<readonly AppendOutcome[]>;
+  append(stream: string, ops: readonly Op[], signal?: AbortSignal): Promise<readonly AppendOutcome[]>;
 
   /**
    * Appends 1 to CONDITIONAL_OPS_MAX ops, all or none, if the stream's head is `head`. Decided in the transaction that
@@ -112,7 +112,7 @@ export interface OpStore {
    *
    * The condition is not a parameter of `append`, so that code which wraps that method cannot drop it.
    */
-  appendIf(stream: string, ops: readonly Op[], head: bigint, unwanted?: AbortSignal): Promise<ConditionalOutcome>;
+  appendIf(stream: string, ops: readonly Op[], head: bigint, signal?: AbortSignal): Promise<ConditionalOutcome>;
 
   /**
    * Ops with seq > max(after, 0), ascending, at most `limit` ops and about `bytesMax` bytes of text (default

@@ -35,10 +35,10 @@ export function guardingPartitions(log: EventLog, layouts: Layouts, ids: Pick<Op
     if ((await layouts.of(parseLayoutName(stream) ?? '')) !== null)
       throw new Fault('conflict', `${stream} holds the layout of a table, and accepts no pushes: nothing was stored`);
   };
-  const guarded = withAppend(log, async (stream, ops, unwanted) => {
+  const guarded = withAppend(log, async (stream, ops, signal) => {
     await refuseLayout(stream);
     await refuseMisplaced(layouts, ids, stream, ops);
-    return log.append(stream, ops, unwanted);
+    return log.append(stream, ops, signal);
   });
   const appendIf: EventLog['appendIf'] = async (stream, ...push) => {
     await refuseLayout(stream);

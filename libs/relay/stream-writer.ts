@@ -80,7 +80,7 @@ interface Round {
    * Aborts when every push of the round was answered before it ended. It is null if the store writes a round at once,
    * so nothing can be saved.
    */
-  readonly unwanted: AbortController | null;
+  readonly controller: AbortController | null;
 }
 
 /**
@@ -183,18 +183,18 @@ export class StreamWriter {
   }
 
   #begin(pieces: readonly Piece[]): Round {
-    const unwanted = this.#options.transactionOps === undefined ? null : new AbortController();
-    const round = { pieces, unwanted };
+    const controller = this.#options.transactionOps === undefined ? null : new AbortController();
+    const round = { pieces, controller };
     for (const { push } of pieces) push.round = round;
     return round;
   }
 
-  async #write(stream: string, { pieces, unwanted }: Round): Promise<void> {
+  async #write(stream: string, { pieces, controller }: Round): Promise<void> {
     const ops = pieces.length === 1 ? (pieces[0] as Piece).ops : pieces.flatMap((piece) => piece.ops);
     const { condition } = (pieces[0] as Piece).push;
     try {
-      if (condition !== null) return await this.#writeIf(stream, pieces[0] as Piece, condition, unwanted?.signal);
-      const outcomes = await this.#options.opStore.append(stream, ops, unwanted?.signal);
+      if (condition !== null) return await this.#writeIf(stream, pieces[0] as Piece, condition, controller?.signal);
+      const outcomes = await this.#options.opStore.append(stream, ops, controller?.signal);
       this.#options.metrics.round(pieces.length, ops.length);
       if (pieces.length === 1) return this.#stored(pieces[0] as Piece, outcomes);
       let at = 0;
@@ -210,8 +210,8 @@ export class StreamWriter {
     }
   }
 
-  async #writeIf(stream: string, piece: Piece, { head, refuse }: Condition, unwanted?: AbortSignal): Promise<void> {
-    const outcome = await this.#options.opStore.appendIf(stream, piece.ops, head, unwanted);
+  async #writeIf(stream: string, piece: Piece, { head, refuse }: Condition, signal?: AbortSignal): Promise<void> {
+    const outcome = await this.#options.opStore.appendIf(stream, piece.ops, head, signal);
     if (outcome.kind === 'appended') {
       this.#options.metrics.round(1, piece.ops.length);
       return this.#stored(piece, outcome.outcomes);
@@ -269,7 +269,7 @@ export class StreamWriter {
     this.#options.metrics.late();
     const unclear = `the store did not respond within ${secs} s: the push may be stored`;
     if (this.#mayAnswer(push)) push.reject(new Fault('deadline', unclear, { outcome: 'unknown' }));
-    if (round.pieces.every((piece) => piece.push.isAnswered)) round.unwanted?.abort();
+    if (round.pieces.every((piece) => piece.push.isAnswered)) round.controller?.abort();
   }
 
   #count({ queue, bytes }: Push, sign: 1 | -1): void {

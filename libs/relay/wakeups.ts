@@ -174,9 +174,9 @@ const POLL_FAILED = 'cannot poll the op store for appends: waiting readers may g
 
 /** The log, with appends that wake waiting readers here and on other relays. */
 export function wakingAppends(log: EventLog, wakeups: Pick<Wakeups, 'appended'>): EventLog {
-  const waking = withAppend(log, async (stream, ops, unwanted) => {
+  const waking = withAppend(log, async (stream, ops, signal) => {
     try {
-      return await log.append(stream, ops, unwanted);
+      return await log.append(stream, ops, signal);
     } finally {
       wakeups.appended(stream);
     }

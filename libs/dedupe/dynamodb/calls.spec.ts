@@ -2,7 +2,7 @@ import { PutItemCommand } from '@aws-sdk/client-dynamodb';
 import type { DynamoClient } from '@tidemark/driver/dynamodb';
 import { Fault } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
-import { TableCalls, type TableCallsOptions, gravestOf, isPassing, mapError, throwJoined } from './calls.ts';
+import { TableCalls, type TableCallsOptions, gravestOf, isRetryable, mapError, throwJoined } from './calls.ts';
 import { RecordedMetrics, conditionFailed, sdkError, throttle } from '../testing/dynamodb/table.ts';
 
 const PUT = new PutItemCommand({ TableName: 'ids', Item: {} });
@@ -152,7 +152,7 @@ describe('mapError', () => {
     ]),
   )('DDP-6: $what may pass: unavailable, and repeated at once', ({ error: thrown }) => {
     expect(mapError(thrown, 'ids', 'not-done')).toMatchObject({ code: 'unavailable', cause: thrown });
-    expect(isPassing(thrown)).toBe(true);
+    expect(isRetryable(thrown)).toBe(true);
   });
 
   test.each(
@@ -165,12 +165,12 @@ describe('mapError', () => {
     ]),
   )('DDP-6: $what does not pass: misconfigured, and not repeated', ({ error: thrown }) => {
     expect(mapError(thrown, 'ids', 'not-done')).toMatchObject({ code: 'misconfigured', cause: thrown });
-    expect(isPassing(thrown)).toBe(false);
+    expect(isRetryable(thrown)).toBe(false);
   });
 
   test('DDP-6: a signature that is too old or too new is repeated: the SDK has learned the time from it', () => {
     for (const name of ['InvalidSignatureException', 'RequestTimeTooSkewed']) {
-      expect(isPassing(named(name))).toBe(true);
+      expect(isRetryable(named(name))).toBe(true);
       expect(mapError(named(name), 'ids', 'not-done').code).toBe('misconfigured');
     }
   });

@@ -100,7 +100,7 @@ export class TableCalls {
   ): Promise<TableResult<Output>> {
     const { client, sleeper, random, timeoutMs, attemptsMax } = this.#options;
     const backoff = { baseMs: BACKOFF_BASE_MS, ceilingMs: timeoutMs / (2 * (attemptsMax - 1)) };
-    const rules = { sleeper, random, attemptsMax, backoff, isPassing };
+    const rules = { sleeper, random, attemptsMax, backoff, isRetryable };
     let lastError: unknown;
     const attempt = async (late: AbortSignal): Promise<TableResult<Output>> => {
       try {
@@ -159,7 +159,7 @@ export function mapError(thrown: unknown, table: string, outcome: Outcome): Faul
 }
 
 /** Whether the call may be repeated at once. */
-export function isPassing(thrown: unknown): boolean {
+export function isRetryable(thrown: unknown): boolean {
   return meaningHere(thrown)?.code === 'unavailable' || CLOCK_SKEW.has(nameOf(thrown));
 }
 

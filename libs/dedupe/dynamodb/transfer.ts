@@ -21,7 +21,7 @@ export function dynamodbTransfer(parts: CommitParts): ListedIds {
 }
 
 async function* list({ calls, clock, sleeper, random }: CommitParts): AsyncGenerator<readonly (KnownId | null)[]> {
-  const rules = { sleeper, random, attemptsMax: ATTEMPTS_MAX, backoff: BACKOFF, isPassing: isThrottled };
+  const rules = { sleeper, random, attemptsMax: ATTEMPTS_MAX, backoff: BACKOFF, isRetryable: isThrottled };
   const pages = paginate(async (from) => {
     const scan = new ScanCommand({ TableName: calls.table, ConsistentRead: true, ExclusiveStartKey: from });
     const answer = await withRetries(rules, undefined, () => calls.send('scan', scan, 'not-done'));

@@ -3,6 +3,7 @@ import { WINDOW_RECORDS_MAX } from '@tidemark/kernel';
 import { type Expiry, type JointKey, storedKeyOf } from '../port.ts';
 import { idKey } from './id-key.ts';
 import { type IdStoreParts, claimWithoutRow, newClaim } from './reserve.ts';
+import { COMMITTED } from './schema.ts';
 import { insertIds, later, newNumber, occurrenceSql, ifFingerprints } from './statements.ts';
 
 interface ExpiringClaim extends Expiry {
@@ -67,7 +68,7 @@ function expiringSql(hasFingerprints: boolean): KeyedSql {
       `INSERT INTO dedupe_ids (key, claim${printed(', fingerprint, fingerprint_claim')})
       SELECT key, claim${printed(', fingerprint, claim')} FROM ${ids(keys)}`,
       `INSERT INTO dedupe_claims (id, state, occurrence, ends_at, forget_at)
-      SELECT id, 1, occurrence, ends_at, ends_at
+      SELECT id, ${COMMITTED}, occurrence, ends_at, ends_at
       FROM (SELECT *, ${later(NOW, 'retention_ms')} AS ends_at FROM ${claims(keys)}) kept, ${newNumber('kept.id')}`,
     ],
   };

@@ -1,6 +1,11 @@
 import type { PostgresSchema } from '@tidemark/driver/postgres';
 import type { MigrationInterface, QueryRunner } from 'typeorm';
 
+/** The values of `state` in `dedupe_claims`. */
+export const CLAIMED = 0;
+export const COMMITTED = 1;
+export const TAKEN_OVER = 2;
+
 /**
  * `dedupe_ids`: a row is one id, under the 16 bytes of `idKey`. It is written once, with the claim that took it.
  *

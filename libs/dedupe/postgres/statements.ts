@@ -1,3 +1,5 @@
+import { CLAIMED, COMMITTED, TAKEN_OVER } from './schema.ts';
+
 /**
  * The statements, with the time as an SQL expression. In production they run on the database's clock: clocks of
  * services do not matter. Rows are found by their keys, never by a join that the planner may turn into a scan of the
@@ -31,7 +33,7 @@ export const later = (now: string, ms: string): string => `${now} + ${ms}::float
  * with a longer lease.
  */
 const isOverlong = (now: string, leaseMs: string): string =>
-  `state <> 1 AND ends_at > ${later(now, leaseMs)} + interval '1 minute'`;
+  `state <> ${COMMITTED} AND ends_at > ${later(now, leaseMs)} + interval '1 minute'`;
 
 /**
  * Generates one row. It generates two, which the key of `dedupe_claims` refuses, for a number that another process gave
@@ -53,7 +55,7 @@ function reserving(now: string, hasFingerprints: boolean) {
   const occurrence = (retentionMs: string): string => occurrenceSql(now, retentionMs);
   const claimed = (id: string, number: string): string => `
     INSERT INTO dedupe_claims (id, state, occurrence, ends_at, forget_at)
-    SELECT ${id}::bigint, 0, ${number}, ${after('$3')}, ${after('greatest($3::bigint, $4::bigint)')}
+    SELECT ${id}::bigint, ${CLAIMED}, ${number}, ${after('$3')}, ${after('greatest($3::bigint, $4::bigint)')}
     FROM ${newNumber(id)} WHERE EXISTS (SELECT FROM taken) RETURNING occurrence`;
 
   return {
@@ -72,7 +74,7 @@ function reserving(now: string, hasFingerprints: boolean) {
     standing: `
       SELECT asked.nth::integer, CASE
         WHEN ids.claim = $2::bigint THEN 'claimed' WHEN claims.state IS NULL THEN 'duplicate' WHEN claims.ends_at <= ${now} THEN 'free'
-        WHEN claims.state = 1 THEN 'duplicate' WHEN ${isOverlong(now, '$3')} THEN 'overlong' ELSE 'in_flight' END,
+        WHEN claims.state = ${COMMITTED} THEN 'duplicate' WHEN ${isOverlong(now, '$3')} THEN 'overlong' ELSE 'in_flight' END,
         ids.claim, CASE WHEN claims.ends_at > ${now} OR claims.forget_at > ${now} THEN claims.occurrence END,
         ${printed('CASE WHEN ids.fingerprint_claim = ids.claim THEN ids.fingerprint END', 'NULL::bigint')}
       FROM unnest($1::uuid[]) WITH ORDINALITY AS asked (key, nth)
@@ -91,7 +93,7 @@ function reserving(now: string, hasFingerprints: boolean) {
     takeOver: `
       WITH ended AS MATERIALIZED (
         SELECT id FROM dedupe_claims WHERE id = ANY($6::bigint[]) AND ends_at <= ${now} ORDER BY id FOR UPDATE),
-      lost AS (UPDATE dedupe_claims SET state = 2 WHERE id = ANY(ARRAY(SELECT id FROM ended)) RETURNING id),
+      lost AS (UPDATE dedupe_claims SET state = ${TAKEN_OVER} WHERE id = ANY(ARRAY(SELECT id FROM ended)) RETURNING id),
       taken AS (
         UPDATE dedupe_ids
         SET claim = $2::bigint${printed(', fingerprint = ($5::bigint[])[array_position($1::uuid[], key)], fingerprint_claim = $2::bigint')}
@@ -108,15 +110,15 @@ function settling(now: string, hasFingerprints: boolean) {
   return {
     /** Parameter: claim. Returns a row if all of its ids are now committed forever. */
     keepForever: `
-      WITH numberless AS (DELETE FROM dedupe_claims WHERE id = $1::bigint AND state = 0 AND occurrence = 0 RETURNING 1),
+      WITH numberless AS (DELETE FROM dedupe_claims WHERE id = $1::bigint AND state = ${CLAIMED} AND occurrence = 0 RETURNING 1),
       numbered AS (
-        UPDATE dedupe_claims SET state = 1, ends_at = 'infinity', forget_at = 'infinity'
-        WHERE id = $1::bigint AND state = 0 AND occurrence <> 0 RETURNING 1)
+        UPDATE dedupe_claims SET state = ${COMMITTED}, ends_at = 'infinity', forget_at = 'infinity'
+        WHERE id = $1::bigint AND state = ${CLAIMED} AND occurrence <> 0 RETURNING 1)
       SELECT FROM numberless UNION ALL SELECT FROM numbered`,
 
     /** Parameters: claim, retention. Returns a row if all of its ids are now committed. */
     keep: `
-      UPDATE dedupe_claims SET state = 1, ends_at = ${after('$2')}, forget_at = ${after('$2')} WHERE id = $1::bigint AND state = 0 RETURNING 1`,
+      UPDATE dedupe_claims SET state = ${COMMITTED}, ends_at = ${after('$2')}, forget_at = ${after('$2')} WHERE id = $1::bigint AND state = ${CLAIMED} RETURNING 1`,
 
     /**
      * Parameters: keys, a new claim or one without a row, occurrence, retention (null means forever), fingerprints.
@@ -125,7 +127,7 @@ function settling(now: string, hasFingerprints: boolean) {
     keepEach: `
       WITH kept AS (
         INSERT INTO dedupe_claims (id, state, occurrence, ends_at, forget_at)
-        SELECT $2::bigint, 1, $3::bigint, ends_at, ends_at
+        SELECT $2::bigint, ${COMMITTED}, $3::bigint, ends_at, ends_at
         FROM (SELECT coalesce(${after('$4')}, 'infinity') AS ends_at) AS retention, ${newNumber('$2')} WHERE $2::bigint > 0)
       ${insertIds(hasFingerprints)}
       ON CONFLICT (key) DO UPDATE
@@ -137,18 +139,18 @@ function settling(now: string, hasFingerprints: boolean) {
      */
     giveBack: `
       WITH ended AS (
-        UPDATE dedupe_claims SET ends_at = ${now} WHERE id = $1::bigint AND state = 0 AND occurrence <> 0 AND ends_at > ${now}),
-      gone AS (DELETE FROM dedupe_claims WHERE id = $1::bigint AND state = 0 AND occurrence = 0 RETURNING id)
+        UPDATE dedupe_claims SET ends_at = ${now} WHERE id = $1::bigint AND state = ${CLAIMED} AND occurrence <> 0 AND ends_at > ${now}),
+      gone AS (DELETE FROM dedupe_claims WHERE id = $1::bigint AND state = ${CLAIMED} AND occurrence = 0 RETURNING id)
       DELETE FROM dedupe_ids WHERE claim = (SELECT id FROM gone)`,
 
     /** Parameters: keys, claim, a new claim. Like `giveBack`, for some of the ids of a claim. */
     giveBackEach: `
-      WITH held AS MATERIALIZED (SELECT id, occurrence, forget_at FROM dedupe_claims WHERE id = $2::bigint AND state = 0 FOR UPDATE),
+      WITH held AS MATERIALIZED (SELECT id, occurrence, forget_at FROM dedupe_claims WHERE id = $2::bigint AND state = ${CLAIMED} FOR UPDATE),
       gone AS (DELETE FROM dedupe_ids WHERE key = ANY($1::uuid[]) AND claim = (SELECT id FROM held WHERE occurrence = 0)),
       moved AS (
         UPDATE dedupe_ids SET claim = $3::bigint WHERE key = ANY($1::uuid[]) AND claim = (SELECT id FROM held WHERE occurrence <> 0) RETURNING 1)
       INSERT INTO dedupe_claims (id, state, occurrence, ends_at, forget_at)
-      SELECT $3::bigint, 0, occurrence, ${now}, forget_at FROM held, ${newNumber('$3')} WHERE EXISTS (SELECT FROM moved)`,
+      SELECT $3::bigint, ${CLAIMED}, occurrence, ${now}, forget_at FROM held, ${newNumber('$3')} WHERE EXISTS (SELECT FROM moved)`,
 
     /**
      * How many claims at most. Removes claims and their ids that nothing needs any more; any number of processes may do

@@ -3,8 +3,9 @@ import { type DedupeKey, storedKeyOf } from '../port.ts';
 import { type HashedIds, type KnownId, knownId } from '../transfer.ts';
 import { idKey, LAST_MARKER_KEY } from './id-key.ts';
 import { claimWithoutRow, newClaim, type IdStoreParts } from './reserve.ts';
+import { COMMITTED } from './schema.ts';
 
-const IS_KNOWN = `(claims.state IS NULL OR (claims.state = 1 AND claims.ends_at > clock_timestamp()))`;
+const IS_KNOWN = `(claims.state IS NULL OR (claims.state = ${COMMITTED} AND claims.ends_at > clock_timestamp()))`;
 
 const COUNT = `
   SELECT count(*) FROM dedupe_ids ids LEFT JOIN dedupe_claims claims ON claims.id = ids.claim

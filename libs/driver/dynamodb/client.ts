@@ -5,7 +5,7 @@ import type {
   ServiceOutputTypes,
 } from '@aws-sdk/client-dynamodb';
 import { backoffMs, type BackoffShape, type Random, type Sleeper, WOKEN } from '@tidemark/kernel';
-import { withEarlierAttempts, responseKindOf, isPassing } from './errors.ts';
+import { withEarlierAttempts, responseKindOf, isRetryable } from './errors.ts';
 
 /**
  * What adapters use of the SDK's DynamoDBClient. Errors are judged by `name`, `code`, `$fault`, `$metadata` and
@@ -59,7 +59,7 @@ export interface CommandSender {
  * happened. After OPERATION_MS_MAX the call is aborted; a write may have been executed then.
  */
 export function boundedClient<Client>(client: Client, sleeper: Sleeper, random: Random): Client {
-  const rules: RetryRules = { sleeper, random, attemptsMax: ATTEMPTS_MAX, backoff: BACKOFF, isPassing };
+  const rules: RetryRules = { sleeper, random, attemptsMax: ATTEMPTS_MAX, backoff: BACKOFF, isRetryable };
   const bounded = {
     async send(command: unknown, { abortSignal, mayArrive }: SendOptions = {}): Promise<unknown> {
       const [late, ended] = [new AbortController(), new AbortController()];
@@ -99,7 +99,7 @@ export interface RetryRules {
   readonly attemptsMax: number;
   readonly backoff: BackoffShape;
   /** Whether the same call may succeed in a moment. */
-  isPassing(thrown: unknown): boolean;
+  isRetryable(thrown: unknown): boolean;
 }
 
 /** Repeats a call after a passing error. Rejects with the last error when attempts run out or the signal aborts. */
@@ -112,7 +112,7 @@ export async function withRetries<T>(
     try {
       return await call();
     } catch (thrown) {
-      if (attempt >= rules.attemptsMax || !rules.isPassing(thrown) || signal?.aborted) throw thrown;
+      if (attempt >= rules.attemptsMax || !rules.isRetryable(thrown) || signal?.aborted) throw thrown;
       await rules.sleeper.sleep(backoffMs(attempt - 1, rules.backoff, rules.random), signal);
       if (signal?.aborted) throw thrown;
     }

@@ -141,7 +141,7 @@ export const CLOCK_SKEW: ReadonlySet<string> = new Set([
 ]);
 
 /** Whether the same call may succeed in a moment. */
-export function isPassing(thrown: unknown): boolean {
+export function isRetryable(thrown: unknown): boolean {
   const { code, answer } = meaningOf(thrown) ?? {};
   return (code === 'unavailable' && answer !== 'refused') || CLOCK_SKEW.has(nameOf(thrown));
 }

@@ -12,22 +12,22 @@ export class Aborted extends Error {
  * too, but are not waited for.
  */
 export async function untilAborted<T>(
-  unwanted: AbortSignal | undefined,
+  signal: AbortSignal | undefined,
   calls: (options: SendOptions) => Promise<T>,
 ): Promise<T> {
-  if (unwanted === undefined) return calls({});
-  if (unwanted.aborted) throw new Aborted();
+  if (signal === undefined) return calls({});
+  if (signal.aborted) throw new Aborted();
   let stop = (): void => {};
   const stopped = new Promise<never>((_, reject) => {
     stop = () => reject(new Aborted());
-    unwanted.addEventListener('abort', stop, { once: true });
+    signal.addEventListener('abort', stop, { once: true });
   });
   try {
-    return await Promise.race([calls({ abortSignal: unwanted }), stopped]);
+    return await Promise.race([calls({ abortSignal: signal }), stopped]);
   } catch (thrown) {
     // An aborted call may reject first, with an error of its own.
-    throw unwanted.aborted ? new Aborted() : thrown;
+    throw signal.aborted ? new Aborted() : thrown;
   } finally {
-    unwanted.removeEventListener('abort', stop);
+    signal.removeEventListener('abort', stop);
   }
 }

@@ -36,10 +36,10 @@ export function appender(parts: AppendParts): Pick<OpStore, 'append' | 'appendIf
   );
   const throttles = new RareWarning(clock, log, 'rounds', 'DynamoDB throttles appends; one of the streams');
   const shared = { ...parts, claims: new ClaimReader(parts.table, clock, log) };
-  const inTurn = async <T>(stream: string, unwanted: AbortSignal | undefined, run: (append: Append) => Promise<T>) => {
+  const inTurn = async <T>(stream: string, signal: AbortSignal | undefined, run: (append: Append) => Promise<T>) => {
     try {
-      const result = await ends.inTurn(stream, unwanted, (end) =>
-        run(new Append(shared, throttles, stream, end, unwanted)),
+      const result = await ends.inTurn(stream, signal, (end) =>
+        run(new Append(shared, throttles, stream, end, signal)),
       );
       if (result === null) throw new Fault('deadline', 'timed out waiting for earlier appends to this stream');
       return result;
@@ -51,21 +51,21 @@ export function appender(parts: AppendParts): Pick<OpStore, 'append' | 'appendIf
     }
   };
   return {
-    async append(stream, ops, unwanted) {
+    async append(stream, ops, signal) {
       assertStreamId(stream);
       const { fitting, tooLarge } = fittingOf(stream, ops);
       if (fitting.length === 0 && tooLarge !== null) throw tooLarge;
       if (ops.length === 0) return [];
-      const outcomes = await inTurn(stream, unwanted, (append) => append.run(fitting));
+      const outcomes = await inTurn(stream, signal, (append) => append.run(fitting));
       // The ops before it are stored.
       if (tooLarge !== null) throw new Fault(tooLarge.code, tooLarge.message, { outcome: 'partly' });
       return outcomes;
     },
-    async appendIf(stream, ops, head, unwanted) {
+    async appendIf(stream, ops, head, signal) {
       assertStreamId(stream);
       const { tooLarge } = fittingOf(stream, ops);
       if (tooLarge !== null) throw tooLarge;
-      return inTurn(stream, unwanted, (append) => append.runIf(ops, head));
+      return inTurn(stream, signal, (append) => append.runIf(ops, head));
     },
   };
 }
@@ -126,7 +126,7 @@ class Append {
   readonly #throttles: RareWarning;
   readonly #stream: string;
   readonly #end: CachedStreamEnd;
-  readonly #unwanted: AbortSignal | undefined;
+  readonly #signal: AbortSignal | undefined;
   /** The waiting ops in the given order, with each op id once. */
   #waiting: Pending[] = [];
   readonly #answers = new Map<string, AppendOutcome>();
@@ -145,13 +145,13 @@ class Append {
     throttles: RareWarning,
     stream: string,
     end: CachedStreamEnd,
-    unwanted: AbortSignal | undefined,
+    signal: AbortSignal | undefined,
   ) {
     this.#parts = parts;
     this.#throttles = throttles;
     this.#stream = stream;
     this.#end = end;
-    this.#unwanted = unwanted;
+    this.#signal = signal;
   }
 
   /** Returns one outcome per op, in order. The outcome of a fault covers the ops that have no outcome yet. */
@@ -289,7 +289,7 @@ class Append {
 
   async #send(round: Round<Pending>): Promise<RoundResponse> {
     const { table, random, metrics } = this.#parts;
-    if (this.#unwanted?.aborted === true) throw new Aborted();
+    if (this.#signal?.aborted === true) throw new Aborted();
     let mayBeStored = true;
     const mayArrive = (may: boolean): void => void (mayBeStored = may);
     try {
@@ -447,11 +447,11 @@ class Append {
   }
 
   async #sleep(ms: number): Promise<void> {
-    if (ms > 0) await this.#untilAborted(() => this.#parts.sleeper.sleep(ms, this.#unwanted));
+    if (ms > 0) await this.#untilAborted(() => this.#parts.sleeper.sleep(ms, this.#signal));
   }
 
   #untilAborted<T>(calls: (options: SendOptions) => Promise<T>): Promise<T> {
-    return untilAborted(this.#unwanted, calls);
+    return untilAborted(this.#signal, calls);
   }
 }
 

@@ -13,15 +13,15 @@ export class StreamEnds {
   }
 
   /**
-   * Runs `append` after earlier ones of the stream. Returns null, and does not run it, if `unwanted` aborts before its
+   * Runs `append` after earlier ones of the stream. Returns null, and does not run it, if `signal` aborts before its
    * turn.
    */
   async inTurn<T>(
     stream: string,
-    unwanted: AbortSignal | undefined,
+    signal: AbortSignal | undefined,
     append: (end: CachedStreamEnd) => Promise<T>,
   ): Promise<T | null> {
-    if (!(await this.#turn(stream, unwanted))) return null;
+    if (!(await this.#turn(stream, signal))) return null;
     try {
       return await append(this.#ends.getOrInsert(stream, () => new CachedStreamEnd()));
     } finally {
@@ -31,8 +31,8 @@ export class StreamEnds {
     }
   }
 
-  #turn(stream: string, unwanted: AbortSignal | undefined): Promise<boolean> {
-    if (unwanted?.aborted === true) return Promise.resolve(false);
+  #turn(stream: string, signal: AbortSignal | undefined): Promise<boolean> {
+    if (signal?.aborted === true) return Promise.resolve(false);
     const waiting = this.#waiting.get(stream);
     if (waiting === undefined) {
       this.#waiting.set(stream, []);
@@ -40,7 +40,7 @@ export class StreamEnds {
     }
     return new Promise((resolve) => {
       const begin = (): void => {
-        unwanted?.removeEventListener('abort', leave);
+        signal?.removeEventListener('abort', leave);
         resolve(true);
       };
       const leave = (): void => {
@@ -48,7 +48,7 @@ export class StreamEnds {
         resolve(false);
       };
       waiting.push(begin);
-      unwanted?.addEventListener('abort', leave, { once: true });
+      signal?.addEventListener('abort', leave, { once: true });
     });
   }
 }

@@ -11,8 +11,8 @@ export interface WebhookRequest {
 }
 
 export interface RequestOptions extends Runtime {
-  /** Ends within a fixed time, and at once when `unwanted` aborts. Never rejects. */
-  post(request: WebhookRequest, unwanted: AbortSignal): Promise<Reply>;
+  /** Ends within a fixed time, and at once when `signal` aborts. Never rejects. */
+  post(request: WebhookRequest, signal: AbortSignal): Promise<Reply>;
   /** The keys that the file has now. Rejects with what the operator has to fix. */
   keysIn(secretFile: string, format?: SignedFormat): Promise<readonly KeyObject[]>;
   /** While it has a reason, no request is made. */

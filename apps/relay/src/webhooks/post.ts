@@ -33,7 +33,7 @@ export class Poster {
   }
 
   /** Never rejects. A reason names at most the host, because the rest of a URL may be secret. */
-  post({ url, headers, body }: WebhookRequest, unwanted: AbortSignal): Promise<Reply> {
+  post({ url, headers, body }: WebhookRequest, signal: AbortSignal): Promise<Reply> {
     const { answerMs = 15_000, bodyMs = 1000 } = this.#options;
     const address = new URL(url);
     const isSecure = address.protocol === 'https:';
@@ -64,12 +64,12 @@ export class Poster {
       discard(response, cutOff);
     });
     request.end(body);
-    if (unwanted.aborted) giveUp();
-    unwanted.addEventListener('abort', giveUp);
+    if (signal.aborted) giveUp();
+    signal.addEventListener('abort', giveUp);
     return new Promise((resolve) =>
       request.on('close', () => {
         clearTimeout(timer);
-        unwanted.removeEventListener('abort', giveUp);
+        signal.removeEventListener('abort', giveUp);
         resolve(reply ?? { kind: 'unanswered', reason: `${address.host} closed the connection without a response` });
       }),
     );
