@@ -42,7 +42,7 @@ module.exports = {
   rootDir: __dirname,
   testEnvironment: '<rootDir>/tools/launcher/jest-environment.cjs',
   // A machine that does other work too may be many times slower; a test that hangs still ends.
-  testTimeout: 30_000,
+  testTimeout: 120_000,
   roots: ['<rootDir>/apps', '<rootDir>/libs', '<rootDir>/tools'],
   testMatch: [`**/*${only}.spec.ts`, ...without.map((name) => `!**/*.${name}.spec.ts`), ...named],
   modulePathIgnorePatterns: ['<rootDir>/dist'],

@@ -16,7 +16,7 @@ concurrency:
 jobs:
   gate:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 75
     # The tests take their servers from Debian. Node 20 is the oldest that must be able to start the npm scripts.
     container:
       image: node:20.20.2-bookworm

@@ -132,16 +132,12 @@ for (const [title, run] of Object.entries(CASES)) {
     }
   });
 
-  postgresTest(
-    `${title}, on Postgres`,
-    async ({ endpoint }) => {
-      const scratch = await Scratch.make(endpoint);
-      try {
-        await run(await scratch.open());
-      } finally {
-        await scratch.remove();
-      }
-    },
-    60_000,
-  );
+  postgresTest(`${title}, on Postgres`, async ({ endpoint }) => {
+    const scratch = await Scratch.make(endpoint);
+    try {
+      await run(await scratch.open());
+    } finally {
+      await scratch.remove();
+    }
+  });
 }

@@ -7,8 +7,6 @@ import { anOp, someOps } from '@tidemark/op-store/testing';
 import { JsonNumber, JsonObject, type JsonValue, decodeUtf8, encodeOp, encodePush, readJson } from '@tidemark/wire';
 import { type SpecHttp, type Told, startHttp } from './testing/http.ts';
 
-jest.setTimeout(120_000);
-
 let relay: SpecHttp;
 beforeAll(async () => (relay = await startHttp()));
 afterAll(() => relay.close());

@@ -5,8 +5,6 @@ import { anOp, someOps } from '@tidemark/op-store/testing';
 import { encodePush } from '@tidemark/wire';
 import { type SpecHttp, type Told, startHttp } from './testing/http.ts';
 
-jest.setTimeout(120_000);
-
 let relay: SpecHttp;
 
 /** The tests of a group share a relay; those that store something have one of their own. */

@@ -10,8 +10,6 @@ import { MemoryOpStore, anOp, someOps } from '@tidemark/op-store/testing';
 import { encodePush } from '@tidemark/wire';
 import { type SpecHttp, startHttp } from './testing/http.ts';
 
-jest.setTimeout(120_000);
-
 let relay: SpecHttp;
 afterEach(() => relay.close());
 

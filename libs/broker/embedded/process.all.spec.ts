@@ -19,7 +19,7 @@ test('BRK-4: after kill -9 of the publisher, again and again, every acknowledged
   const { acknowledged, texts } = await killPublishers(queue, 4);
   expect(texts.length).toBeGreaterThanOrEqual(acknowledged);
   expect(texts).toEqual(texts.map((_, n) => `${n}`));
-}, 30_000);
+});
 
 test('BRK-5: what a killed consumer had fetched is delivered to another process after the ack wait', async () => {
   const { broker, worker } = await queue.start();

@@ -156,9 +156,5 @@ clusterTest(
 );
 
 for (const { title, run } of brokerConformance) {
-  clusterTest(
-    `three servers: ${title}`,
-    ({ endpoints }) => run((spec = new SpecBroker(endpoints, { replicas: 3 }))),
-    60_000,
-  );
+  clusterTest(`three servers: ${title}`, ({ endpoints }) => run((spec = new SpecBroker(endpoints, { replicas: 3 }))));
 }

@@ -11,7 +11,7 @@ import { LONG_MS, SpecBroker, TENANT, drain, publish } from '../testing/jetstrea
 let access: Access;
 beforeAll(async () => {
   access = await makeAccess();
-}, 60_000);
+});
 afterAll(() => rm(access.folder, { recursive: true }));
 
 const natsTest = serverTests('nats', async () => ({ natsConfiguration: access.configuration }));

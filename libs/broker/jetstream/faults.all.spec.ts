@@ -31,20 +31,16 @@ function streamOf({ prefix }: SpecBroker): string {
   return `${prefix}_INGEST_${TENANT}`;
 }
 
-natsTest(
-  'BRK-4: after kill -9 of the server under publishes every answered message is stored once',
-  async (nats) => {
-    spec = new SpecBroker(nats.endpoint);
-    const { broker } = await spec.start();
-    if (!startedHere('kill -9 of the server', nats)) return;
-    const publishing = new Publishing(broker);
-    const restart = () => void nats.server.crash().then(() => nats.server.restart());
-    for (const answers of [100, 500, 900]) publishing.after(answers, restart);
-    await publishing.run(1200);
-    expectOnce(await storedIn(nats.endpoint, streamOf(spec)), publishing.answered);
-  },
-  60_000,
-);
+natsTest('BRK-4: after kill -9 of the server under publishes every answered message is stored once', async (nats) => {
+  spec = new SpecBroker(nats.endpoint);
+  const { broker } = await spec.start();
+  if (!startedHere('kill -9 of the server', nats)) return;
+  const publishing = new Publishing(broker);
+  const restart = () => void nats.server.crash().then(() => nats.server.restart());
+  for (const answers of [100, 500, 900]) publishing.after(answers, restart);
+  await publishing.run(1200);
+  expectOnce(await storedIn(nats.endpoint, streamOf(spec)), publishing.answered);
+});
 
 natsTest('BRK-2: a repeat is dropped even if its message was acked and the server killed since', async (nats) => {
   spec = new SpecBroker(nats.endpoint);
@@ -144,25 +140,21 @@ for (const [why, waitMs, isSound] of [
     expect(await drain(worker)).toEqual(['before']);
   });
 
-natsTest(
-  'BRK-2: a publish whose answer was lost is sent again, and stored once',
-  async (nats) => {
-    await using proxy = await cutProxy(nats.endpoint);
-    spec = new SpecBroker(proxy.endpoint);
-    const { broker, worker } = await spec.start();
-    const publishing = new Publishing(broker);
-    for (const answers of [50, 150, 250]) publishing.after(answers, () => proxy.loseAnswers());
-    await publishing.run(400);
-    expectOnce(await storedIn(nats.endpoint, streamOf(spec)), publishing.answered);
-    expect(proxy.cuts).toBe(3);
-    // An ack whose answer is lost is sent again too.
-    const deliveries = await worker.fetch(10, 0);
-    proxy.loseAnswers();
-    await worker.ack(deliveries);
-    expect(await worker.pending()).toBe(400n - BigInt(deliveries.length));
-  },
-  60_000,
-);
+natsTest('BRK-2: a publish whose answer was lost is sent again, and stored once', async (nats) => {
+  await using proxy = await cutProxy(nats.endpoint);
+  spec = new SpecBroker(proxy.endpoint);
+  const { broker, worker } = await spec.start();
+  const publishing = new Publishing(broker);
+  for (const answers of [50, 150, 250]) publishing.after(answers, () => proxy.loseAnswers());
+  await publishing.run(400);
+  expectOnce(await storedIn(nats.endpoint, streamOf(spec)), publishing.answered);
+  expect(proxy.cuts).toBe(3);
+  // An ack whose answer is lost is sent again too.
+  const deliveries = await worker.fetch(10, 0);
+  proxy.loseAnswers();
+  await worker.ack(deliveries);
+  expect(await worker.pending()).toBe(400n - BigInt(deliveries.length));
+});
 
 natsTest('BRK-5: a deleted durable consumer is created again where it was', async (nats) => {
   spec = new SpecBroker(nats.endpoint);

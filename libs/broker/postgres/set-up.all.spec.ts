@@ -30,7 +30,6 @@ postgresTest(
     await schema.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`);
     await schema.remove();
   },
-  60_000,
 );
 
 postgresTest('RLY-14, BRK-2: names, keys and notifications may be any text', async ({ endpoint }) => {

@@ -45,7 +45,6 @@ standbyTest(
     await before.close();
     await after.close();
   },
-  60_000,
 );
 
 standbyTest(
@@ -69,7 +68,6 @@ standbyTest(
     expect(await publish()).toMatchObject({ kind: 'duplicate' });
     await harness.close();
   },
-  60_000,
 );
 
 /** The schema on the standby. */

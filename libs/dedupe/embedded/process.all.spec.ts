@@ -10,9 +10,6 @@ type Child = ChildProcessByStdio<null, Readable, null>;
 const LEASE_MS = 30_000;
 const CHILD = join(__dirname, '../testing/embedded/commit-loop-child.ts');
 
-// These tests use real processes and real fsyncs, which can be slow.
-jest.setTimeout(60_000);
-
 let folder: SpecFolder;
 beforeEach(async () => (folder = await SpecFolder.make()));
 afterEach(() => folder.end());

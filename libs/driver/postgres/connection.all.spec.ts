@@ -157,27 +157,23 @@ describe('a connection', () => {
     },
   );
 
-  postgresTest(
-    'a writer that stops halfway through sending loses its locks after a while',
-    async ({ endpoint }) => {
-      const proxy = await Proxy.before(plain(endpoint));
-      const stopped = await open(proxy.url);
-      const other = await open(plain(endpoint), { lockTimeoutMs: 20_000 });
-      proxy.heldFrom = 'from here on';
-      const lock = { text: 'SELECT pg_advisory_xact_lock(462046)', values: [] };
-      const locked = proxy.hears('pg_advisory_xact_lock');
-      const lost = expect(stopped.write([lock, { text: `SELECT 'from here on'`, values: [] }])).rejects.toMatchObject({
-        code: expect.stringMatching(/unavailable|unknown_outcome/),
-      });
-      await proxy.holds();
-      await locked;
-      await other.write([lock]);
-      proxy.drop();
-      await lost;
-      await Promise.all([stopped.close(), other.close(), proxy.close()]);
-    },
-    60_000,
-  );
+  postgresTest('a writer that stops halfway through sending loses its locks after a while', async ({ endpoint }) => {
+    const proxy = await Proxy.before(plain(endpoint));
+    const stopped = await open(proxy.url);
+    const other = await open(plain(endpoint), { lockTimeoutMs: 20_000 });
+    proxy.heldFrom = 'from here on';
+    const lock = { text: 'SELECT pg_advisory_xact_lock(462046)', values: [] };
+    const locked = proxy.hears('pg_advisory_xact_lock');
+    const lost = expect(stopped.write([lock, { text: `SELECT 'from here on'`, values: [] }])).rejects.toMatchObject({
+      code: expect.stringMatching(/unavailable|unknown_outcome/),
+    });
+    await proxy.holds();
+    await locked;
+    await other.write([lock]);
+    proxy.drop();
+    await lost;
+    await Promise.all([stopped.close(), other.close(), proxy.close()]);
+  });
 
   postgresTest('OPS-4: a read whose caller has given up is ended by the server', async ({ endpoint }) => {
     const connection = await open(plain(endpoint));

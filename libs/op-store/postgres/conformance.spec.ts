@@ -18,15 +18,11 @@ function cases<Harness>(
   harness: (scratch: Scratch) => Harness,
 ): void {
   for (const { title, run } of conformance) {
-    postgresTest(
-      title,
-      async ({ endpoint }) => {
-        scratch ??= await new Scratch(endpoint).make();
-        await scratch.empty();
-        await run(harness(scratch));
-      },
-      60_000,
-    );
+    postgresTest(title, async ({ endpoint }) => {
+      scratch ??= await new Scratch(endpoint).make();
+      await scratch.empty();
+      await run(harness(scratch));
+    });
   }
 }
 

@@ -103,7 +103,6 @@ describe('a connection that breaks', () => {
       }
       await scratch.remove();
     },
-    60_000,
   );
 
   postgresTest('a writer that stops in the middle of a large op blocks no other', async ({ endpoint }) => {
@@ -154,7 +153,6 @@ describe('a connection that breaks', () => {
       expect(late.map(({ seq }) => seq)).toEqual(Array.from({ length: 2000 }, (_, i) => BigInt(i + 6)));
       await scratch.remove();
     },
-    60_000,
   );
 
   postgresTest(

@@ -4,21 +4,17 @@ import { listeningSessions } from './inspect.ts';
 
 const postgresTest = serverTests('postgres');
 
-postgresTest(
-  'LIF-24: only a session that listens to this log counts as a running service',
-  async ({ endpoint }) => {
-    const [own, other] = [await new Scratch(endpoint).make(), await new Scratch(endpoint).make()];
-    const sessions = () => listeningSessions({ url: own.url, warn() {} });
-    try {
-      await (await other.open()).opStore.watch(() => {});
-      expect(await sessions()).toEqual([]);
-      const { opStore } = await own.open();
-      expect(await sessions()).toEqual([]);
-      await opStore.watch(() => {});
-      expect(await sessions()).toEqual([expect.stringMatching(/^pid \d+ from /)]);
-    } finally {
-      await Promise.all([own.remove(), other.remove()]);
-    }
-  },
-  60_000,
-);
+postgresTest('LIF-24: only a session that listens to this log counts as a running service', async ({ endpoint }) => {
+  const [own, other] = [await new Scratch(endpoint).make(), await new Scratch(endpoint).make()];
+  const sessions = () => listeningSessions({ url: own.url, warn() {} });
+  try {
+    await (await other.open()).opStore.watch(() => {});
+    expect(await sessions()).toEqual([]);
+    const { opStore } = await own.open();
+    expect(await sessions()).toEqual([]);
+    await opStore.watch(() => {});
+    expect(await sessions()).toEqual([expect.stringMatching(/^pid \d+ from /)]);
+  } finally {
+    await Promise.all([own.remove(), other.remove()]);
+  }
+});

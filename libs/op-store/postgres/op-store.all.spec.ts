@@ -15,18 +15,14 @@ import { HEAD } from './streams.ts';
 const postgresTest = serverTests('postgres');
 
 function scratchTest(title: string, run: (scratch: Scratch, service: PresentService) => Promise<void>): void {
-  postgresTest(
-    title,
-    async (service) => {
-      const scratch = await new Scratch(service.endpoint).make();
-      try {
-        await run(scratch, service);
-      } finally {
-        await scratch.remove();
-      }
-    },
-    60_000,
-  );
+  postgresTest(title, async (service) => {
+    const scratch = await new Scratch(service.endpoint).make();
+    try {
+      await run(scratch, service);
+    } finally {
+      await scratch.remove();
+    }
+  });
 }
 
 /** The pages of all tables and indexes of the log that the statement reads, also in its triggers. */

@@ -16,18 +16,14 @@ const sleeper = { sleep: () => Promise.resolve() };
 
 describe('the op store through a pooler in transaction mode', () => {
   for (const { title, run } of opStoreConformance) {
-    pooledTest(
-      title,
-      async (pooler, postgres) => {
-        const database = (scratch ??= await Scratch.inDatabase(postgres));
-        await database.empty();
-        await run({
-          open: async () => (await database.open({ url: database.through(pooler), sleeper })).opStore,
-          plant: (stream, seq, op) => database.plant(stream, seq, op),
-        });
-      },
-      60_000,
-    );
+    pooledTest(title, async (pooler, postgres) => {
+      const database = (scratch ??= await Scratch.inDatabase(postgres));
+      await database.empty();
+      await run({
+        open: async () => (await database.open({ url: database.through(pooler), sleeper })).opStore,
+        plant: (stream, seq, op) => database.plant(stream, seq, op),
+      });
+    });
   }
 
   pooledTest('SEC-1: a schema that the pooler drops is noticed', async (pooler, postgres) => {

@@ -6,18 +6,14 @@ import { Scratch } from '../testing/postgres/scratch.ts';
 const postgresTest = serverTests('postgres');
 
 function scratchTest(title: string, run: (scratch: Scratch) => Promise<void>): void {
-  postgresTest(
-    title,
-    async ({ endpoint }) => {
-      const scratch = await new Scratch(endpoint).make();
-      try {
-        await run(scratch);
-      } finally {
-        await scratch.remove();
-      }
-    },
-    60_000,
-  );
+  postgresTest(title, async ({ endpoint }) => {
+    const scratch = await new Scratch(endpoint).make();
+    try {
+      await run(scratch);
+    } finally {
+      await scratch.remove();
+    }
+  });
 }
 
 /** The tables of the first relays: ops without `extra`, claims, no presence. */

@@ -40,7 +40,6 @@ standbyTest(
     expect(await holders()).toMatchObject([{ id: `'spare'`, seconds: null }]);
     await scratch.closeAll();
   },
-  60_000,
 );
 
 // This test is the last, because it promotes the standby.
@@ -67,5 +66,4 @@ standbyTest(
     expect(await opStore.append('s', [anOp({ opId: 'after' })])).toEqual([{ kind: 'stored', seq: 2n }]);
     await scratch.closeAll();
   },
-  60_000,
 );

@@ -3,8 +3,6 @@ import type { IndexedOpStore } from '../index.ts';
 import { indexedOpStoreConformance, prefixRegistryConformance, presenceBoardConformance } from '../testing/index.ts';
 import { Scratch } from '../testing/sqlite/scratch.ts';
 
-jest.setTimeout(120_000);
-
 let scratch: Scratch;
 beforeEach(() => (scratch = new Scratch()));
 afterEach(() => scratch.remove());

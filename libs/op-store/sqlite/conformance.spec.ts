@@ -7,9 +7,6 @@ import {
 import { createUnpackedLog, useTinyPacks } from '../testing/sqlite/formats.ts';
 import { Scratch } from '../testing/sqlite/scratch.ts';
 
-// Every commit is synced; a busy disk takes its time.
-jest.setTimeout(60_000);
-
 let scratch: Scratch;
 beforeEach(() => (scratch = new Scratch()));
 afterEach(() => scratch.remove());

@@ -9,9 +9,6 @@ import { LogWriteBatcher, ThreadWriter } from './connection.ts';
 import type { SqliteStores } from './index.ts';
 import { Scratch } from '../testing/sqlite/scratch.ts';
 
-// Every commit is synced; a busy disk takes its time.
-jest.setTimeout(60_000);
-
 describe('writes that wait together', () => {
   /** A writer whose answers the test triggers. */
   class HeldWriter implements Writer {

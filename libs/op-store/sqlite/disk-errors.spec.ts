@@ -4,8 +4,6 @@ import { readAll } from '../testing/index.ts';
 import { linesOf, startNode } from '../testing/processes.ts';
 import { Scratch } from '../testing/sqlite/scratch.ts';
 
-jest.setTimeout(120_000);
-
 let scratch: Scratch;
 beforeEach(async () => {
   scratch = new Scratch();

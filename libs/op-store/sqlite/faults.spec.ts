@@ -7,9 +7,6 @@ import { LogWriter, openToWrite } from './log-writer.ts';
 import { sqlitePrefixRegistry } from './replicas.ts';
 import { anAppend, Scratch, stored } from '../testing/sqlite/scratch.ts';
 
-// Every commit is synced; a busy disk takes its time.
-jest.setTimeout(60_000);
-
 let scratch: Scratch;
 beforeEach(() => (scratch = new Scratch()));
 afterEach(() => scratch.remove());

@@ -6,9 +6,6 @@ import { REMEMBER_ROWID } from './changes.ts';
 import { LogWriter, openToWrite } from './log-writer.ts';
 import { anAppend, Scratch, stored } from '../testing/sqlite/scratch.ts';
 
-// Every commit is synced; a busy disk takes its time.
-jest.setTimeout(60_000);
-
 let scratch: Scratch;
 /** Codes that the next COMMITs and checkpoints fail with; the work of a COMMIT is done when it fails. */
 let commits: string[];

@@ -5,9 +5,6 @@ import { sqliteOpStore } from './index.ts';
 import { openToWrite } from './log-writer.ts';
 import { Scratch } from '../testing/sqlite/scratch.ts';
 
-// Every commit is synced; a busy disk takes its time.
-jest.setTimeout(60_000);
-
 const stream = fc.constantFrom('a', 'b', 'é/\u{10000}', 'é/\uffee');
 const op = fc
   .record({ opId: fc.constantFrom(...'0123456789'), value: fc.option(fc.string({ unit: 'grapheme' }), { nil: null }) })

@@ -8,9 +8,6 @@ import { SqliteConnection, ThreadWriter } from './connection.ts';
 import { connectSqlite, storesOn } from './index.ts';
 import { Scratch } from '../testing/sqlite/scratch.ts';
 
-// Every commit is synced; a busy disk takes its time.
-jest.setTimeout(60_000);
-
 let scratch: Scratch;
 beforeEach(() => (scratch = new Scratch()));
 afterEach(() => scratch.remove());

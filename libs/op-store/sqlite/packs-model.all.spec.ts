@@ -7,8 +7,6 @@ import { Scratch } from '../testing/sqlite/scratch.ts';
 import { type SqliteStores, storesOn } from './index.ts';
 import { openToWrite } from './log-writer.ts';
 
-jest.setTimeout(120_000);
-
 const HASHES = Array.from({ length: 40 }, (_, nth) => hash('md5', String(nth)));
 const IDS = [
   ...HASHES,

@@ -8,8 +8,6 @@ import { createUnpackedLog, packedOpsIn, useTinyPacks } from '../testing/sqlite/
 import { Scratch } from '../testing/sqlite/scratch.ts';
 import { markAsCopy, startPacking } from './index.ts';
 
-jest.setTimeout(60_000);
-
 let scratch: Scratch;
 beforeEach(() => (scratch = new Scratch()));
 afterEach(() => scratch.remove());

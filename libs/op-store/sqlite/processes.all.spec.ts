@@ -4,8 +4,6 @@ import { AcknowledgedOps, killWriters, linesOf, startNode } from '../testing/pro
 import { packedOpsIn, useTinyPacks } from '../testing/sqlite/formats.ts';
 import { Scratch } from '../testing/sqlite/scratch.ts';
 
-jest.setTimeout(120_000);
-
 let scratch: Scratch;
 beforeEach(() => (scratch = new Scratch()));
 afterEach(() => scratch.remove());

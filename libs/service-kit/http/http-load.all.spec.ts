@@ -2,9 +2,6 @@ import 'reflect-metadata';
 import { ManualTime, until } from '@tidemark/kernel/testing';
 import { LARGE_BYTES, type SpecClient, SpecServer } from '../testing/server.ts';
 
-// Thousands of requests can take half a minute with coverage.
-jest.setTimeout(120_000);
-
 let server: SpecServer;
 afterEach(() => server.close());
 

@@ -12,15 +12,11 @@ const postgresTest = serverTests('postgres');
 
 describe('views in Postgres', () => {
   for (const { title, run } of viewsConformance) {
-    postgresTest(
-      title,
-      async ({ endpoint }) => {
-        const database = (scratch ??= await Scratch.make(endpoint));
-        await database.empty();
-        await run({ open: () => database.open({ indexes }), nul: 'refused' });
-      },
-      60_000,
-    );
+    postgresTest(title, async ({ endpoint }) => {
+      const database = (scratch ??= await Scratch.make(endpoint));
+      await database.empty();
+      await run({ open: () => database.open({ indexes }), nul: 'refused' });
+    });
   }
 
   postgresTest(
@@ -30,7 +26,6 @@ describe('views in Postgres', () => {
       await database.empty();
       await findsBehindMany(await database.open(), await database.open());
     },
-    60_000,
   );
 
   postgresTest('FLD-11: the roster lists the living workers of a team', async ({ endpoint }) => {

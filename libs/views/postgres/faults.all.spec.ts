@@ -12,18 +12,14 @@ const UNAVAILABLE = { code: 'unavailable', outcome: 'not-done' };
 const NONE = new Map<string, number>();
 
 function scratchTest(title: string, run: (scratch: Scratch) => Promise<void>): void {
-  postgresTest(
-    title,
-    async ({ endpoint }) => {
-      const scratch = await Scratch.make(endpoint);
-      try {
-        await run(scratch);
-      } finally {
-        await scratch.remove();
-      }
-    },
-    60_000,
-  );
+  postgresTest(title, async ({ endpoint }) => {
+    const scratch = await Scratch.make(endpoint);
+    try {
+      await run(scratch);
+    } finally {
+      await scratch.remove();
+    }
+  });
 }
 
 scratchTest('FLD-9: a call whose last change cannot be stored stores none of them', async (scratch) => {

@@ -12,20 +12,16 @@ const WHO = [{ kind: 'events', field: 'who' }];
 const never = new AbortController().signal;
 
 function scratchTest(title: string, run: (scratch: Scratch, views: Views) => Promise<void>): void {
-  postgresTest(
-    title,
-    async ({ endpoint }) => {
-      const scratch = await Scratch.make(endpoint);
-      try {
-        const views = await scratch.open();
-        await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, new Map());
-        await run(scratch, views);
-      } finally {
-        await scratch.remove();
-      }
-    },
-    60_000,
-  );
+  postgresTest(title, async ({ endpoint }) => {
+    const scratch = await Scratch.make(endpoint);
+    try {
+      const views = await scratch.open();
+      await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, new Map());
+      await run(scratch, views);
+    } finally {
+      await scratch.remove();
+    }
+  });
 }
 
 async function idsOf(views: Views, who: string): Promise<string[]> {

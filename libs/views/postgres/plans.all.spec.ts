@@ -15,34 +15,30 @@ const GROW = `
   FROM view_marks, generate_series(1, 5000) n`;
 
 for (const statistics of ['missing', 'of empty tables'])
-  postgresTest(
-    `the kept plans of a fold suit grown tables, with statistics ${statistics}`,
-    async ({ endpoint }) => {
-      const scratch = await Scratch.make(endpoint);
-      try {
-        const views = await scratch.open({ poolMax: 1 });
-        const client = await scratch.client();
-        for (const table of ['view_cells', 'view_marks']) {
-          await client.query(`ALTER TABLE ${table} SET (autovacuum_enabled = false)`);
-          if (statistics !== 'missing') await client.query(`VACUUM ANALYZE ${table}`);
-        }
-        await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, new Map());
-        const fold = async (): Promise<void> => {
-          const { version } = (await views.mark(STREAM))!;
-          const written = change('z', version);
-          expect(await views.build(STREAM)).toBeNull();
-          await views.apply(STREAM, 1, [written]);
-          await views.apply(STREAM, 1, [{ ...written, rule: 'lower' }]);
-          expect((await views.registers(STREAM, 1, written.kind, written.field, ['y', 'z'])).size).toBe(1);
-          expect(await views.saveMark(STREAM, 1, NOTHING_FOLDED, version, new Map())).toBe('saved');
-        };
-        await expectPlansToSurviveGrowth(6, fold, () => client.query(GROW));
-      } finally {
-        await scratch.remove();
+  postgresTest(`the kept plans of a fold suit grown tables, with statistics ${statistics}`, async ({ endpoint }) => {
+    const scratch = await Scratch.make(endpoint);
+    try {
+      const views = await scratch.open({ poolMax: 1 });
+      const client = await scratch.client();
+      for (const table of ['view_cells', 'view_marks']) {
+        await client.query(`ALTER TABLE ${table} SET (autovacuum_enabled = false)`);
+        if (statistics !== 'missing') await client.query(`VACUUM ANALYZE ${table}`);
       }
-    },
-    60_000,
-  );
+      await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, new Map());
+      const fold = async (): Promise<void> => {
+        const { version } = (await views.mark(STREAM))!;
+        const written = change('z', version);
+        expect(await views.build(STREAM)).toBeNull();
+        await views.apply(STREAM, 1, [written]);
+        await views.apply(STREAM, 1, [{ ...written, rule: 'lower' }]);
+        expect((await views.registers(STREAM, 1, written.kind, written.field, ['y', 'z'])).size).toBe(1);
+        expect(await views.saveMark(STREAM, 1, NOTHING_FOLDED, version, new Map())).toBe('saved');
+      };
+      await expectPlansToSurviveGrowth(6, fold, () => client.query(GROW));
+    } finally {
+      await scratch.remove();
+    }
+  });
 
 /** Adds kinds before and behind the total, groups outside the range, and parked ops of other streams. */
 const GROW_TOTALS = `
@@ -87,5 +83,4 @@ for (const statistics of ['missing', 'of empty tables'])
         await scratch.remove();
       }
     },
-    60_000,
   );

@@ -45,7 +45,6 @@ postgresTest(
     expect(locks).toEqual([]);
     await scratch.remove();
   },
-  60_000,
 );
 
 /** Arguments of Node for a process that opens the database and folds. */

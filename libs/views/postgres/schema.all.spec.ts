@@ -6,18 +6,14 @@ import { STREAM, Scratch, bodyOf, change } from '../testing/postgres/scratch.ts'
 const postgresTest = serverTests('postgres');
 
 function scratchTest(title: string, run: (scratch: Scratch) => Promise<void>): void {
-  postgresTest(
-    title,
-    async ({ endpoint }) => {
-      const scratch = await Scratch.make(endpoint);
-      try {
-        await run(scratch);
-      } finally {
-        await scratch.remove();
-      }
-    },
-    60_000,
-  );
+  postgresTest(title, async ({ endpoint }) => {
+    const scratch = await Scratch.make(endpoint);
+    try {
+      await run(scratch);
+    } finally {
+      await scratch.remove();
+    }
+  });
 }
 
 const TABLES = `

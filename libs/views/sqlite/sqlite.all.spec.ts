@@ -193,7 +193,7 @@ describe('processes that share a file of views', () => {
       'c',
       'd',
     ]);
-  }, 30_000);
+  });
 
   it('FLD-9: a process that is killed loses nothing that was acknowledged, and leaves no mark without its rows', async () => {
     const child = spawn(
@@ -219,7 +219,7 @@ describe('processes that share a file of views', () => {
     for (let seq = 1n; seq <= foldedThrough; seq++) {
       expect(await views.document('s', 'events', String(seq))).not.toBeNull();
     }
-  }, 30_000);
+  });
 });
 
 /** Arguments of Node for a process that opens the file and does the work. */

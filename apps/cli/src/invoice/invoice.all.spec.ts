@@ -4,7 +4,6 @@ import { field } from '@tidemark/fold/testing';
 import { BillingSite, period, usageTotal } from '../testing/billing-site.ts';
 import type { Printed } from '../testing/printed.ts';
 
-jest.setTimeout(60_000);
 const like = expect.stringMatching;
 const [JAN, FEB, MAR] = ['2025-01-01/2025-02-01', '2025-02-01/2025-03-01', '2025-03-01/2025-04-01'];
 const inJan = (more = {}) => ({ time: '2025-01-10', ...more });

@@ -17,7 +17,7 @@ const FOR_COMMANDS = ['relay: registry Scan', 'relay: dedupe Scan', 'fold-worker
 
 const opened: { close(): Promise<unknown> }[] = [];
 const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-aws-'));
-beforeAll(buildServices, 60_000);
+beforeAll(buildServices);
 afterAll(async () => {
   for (const one of opened.reverse()) await one.close();
   rmSync(folder, { recursive: true });

@@ -7,8 +7,6 @@ import { clearLists, connectFold, type LiveList, liveList, type LiveListOptions 
 import { root } from '../testing/root.ts';
 import { buildServices, ServiceProcess } from '../testing/service-process.ts';
 
-jest.setTimeout(120_000);
-
 const folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-live-list-'));
 const services: ServiceProcess[] = [];
 const lists: LiveList[] = [];

@@ -18,7 +18,7 @@ beforeAll(async () => {
   folder = mkdtempSync(path.join(tmpdir(), 'tidemark-dlq-'));
   await buildServices();
   relay = await RelayProcess.start({ TIDEMARK_DATA: folder, RELAY_INTAKE: 'on' });
-}, 60_000);
+});
 afterAll(async () => {
   await relay.stop();
   rmSync(folder, { recursive: true });
@@ -51,7 +51,7 @@ test('BRK-5: npm run dlq lists, shows, replays and drops the dead letters of a r
   const there = operatorCommand('dlq', { ...process.env, RELAY_ADDR: new URL(relay.url).host });
   expect((await there('list')).stdout).toBe('no dead letters\n');
   expect(await run('drop', '1', ...to)).toMatchObject({ code: 1, stderr: '1: 404: no dead letter 1 of tenant 0\n' });
-}, 60_000);
+});
 
 test('npm run dlq says in one line what is wrong with its arguments, the relay or the token', async () => {
   const token = path.join(folder, 'token');
@@ -70,4 +70,4 @@ test('npm run dlq says in one line what is wrong with its arguments, the relay o
     expect([args, code, stdout, stderr.split('\n').length]).toEqual([args, 1, '', 2]);
     expect(stderr).toMatch(why);
   }
-}, 60_000);
+});

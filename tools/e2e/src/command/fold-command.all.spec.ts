@@ -51,7 +51,7 @@ beforeAll(async () => {
   await buildServices();
   relay = await RelayProcess.start({ TIDEMARK_DATA: folder });
   await startFold(1, 10);
-}, 90_000);
+});
 afterAll(async () => {
   await fold.destroy();
   await relay.stop();
@@ -126,4 +126,4 @@ test('npm run fold says in one line what is wrong with its arguments, or the wor
     expect([args, code, stdout, stderr.split('\n').length]).toEqual([args, 1, '', 2]);
     expect(stderr).toMatch(why);
   }
-}, 60_000);
+});

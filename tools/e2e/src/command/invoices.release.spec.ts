@@ -68,7 +68,7 @@ test('table total writes a total for billing, and table index says that totals d
     own: { '/data/customer': { claim: 'org' } },
   });
   expect((await run('table index calls /data/customer')).stderr).toContain('totals use no index');
-}, 60_000);
+});
 
 test('QRY-5: an invoice stays the same after late events, kills and a rebuild, and each event is on one', async () => {
   await Promise.all([restart('ingest', '2025-04-17T23:00Z'), restart('relay')]);

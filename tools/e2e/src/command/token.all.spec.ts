@@ -41,7 +41,7 @@ test('SEC-1: an entry that the services would refuse is not made; one line says 
     const { failed, stdout, stderr } = said[at]!;
     expect([why, failed, stdout, stderr.startsWith(why), stderr.split('\n').length]).toEqual([why, true, '', true, 2]);
   }
-}, 60_000);
+});
 
 test('SEC-1, ING-9: roles and claims stand in the entry as they were asked for', async () => {
   const asked = ['--tenants', 'acme', '--actions', 'write', '--roles', 'shop, backend', '--claims', '{"org":"o1"}'];
@@ -52,4 +52,4 @@ test('SEC-1, ING-9: roles and claims stand in the entry as they were asked for',
     roles: ['shop', 'backend'],
     claims: { org: 'o1' },
   });
-}, 60_000);
+});

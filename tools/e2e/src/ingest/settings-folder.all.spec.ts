@@ -88,7 +88,7 @@ test('ING-9: a running service takes its tables, roles and claims from files, an
   rmSync(path.join(settings, 'later'), { recursive: true });
   await told('tenant removed', 'later');
   expect(await postOrder('{}', 'table=t.s', later)).toEqual([404, { error: 'unknown tenant: later' }]);
-}, 60_000);
+});
 
 /** Stands in every place where content of an event can stand; no line of the log may hold it. */
 const CONTENT = 'c0ntent';
@@ -123,4 +123,4 @@ test('SEC-2: no line of the log holds content of an event, and each is one JSON 
   const lines = stdout.split('\n').slice(0, -1);
   expect(lines.filter((line) => line.includes(CONTENT))).toEqual([]);
   for (const line of lines) expect(JSON.parse(line)).toMatchObject({ level: expect.any(String), service: 'ingest' });
-}, 60_000);
+});

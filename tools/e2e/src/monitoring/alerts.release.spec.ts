@@ -42,7 +42,7 @@ beforeAll(async () => {
   if (typeof started === 'string') absent = started;
   else services = started;
 }, 300_000);
-afterAll(() => services?.stop(), 60_000);
+afterAll(() => services?.stop());
 afterAll(() => kubeState.close());
 
 interface Fault {

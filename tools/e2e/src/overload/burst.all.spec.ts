@@ -9,7 +9,7 @@ const POSTS = 500;
 
 const agent = new Agent({ keepAlive: true, maxFreeSockets: POSTS });
 
-beforeAll(buildServices, 60_000);
+beforeAll(buildServices);
 afterAll(() => agent.destroy());
 
 function send(url: string, options: RequestOptions = {}, body?: string): Promise<string> {

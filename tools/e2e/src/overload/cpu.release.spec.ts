@@ -10,7 +10,7 @@ const TEN = TENANTS.slice(0, 10);
 /** Longer than the 15 seconds that ingest lets a post wait, so that a sender sees whether it is refused. */
 const BURST_TIMEOUT_MS = 30_000;
 
-beforeAll(buildServices, 60_000);
+beforeAll(buildServices);
 
 async function deployIngest(): Promise<Deployment> {
   const site = new Deployment(null, await buildUnderTest());

@@ -20,7 +20,7 @@ let servers: Servers;
 let ids: FaultProxy;
 let queues: SlowQueues;
 
-beforeAll(buildServices, 60_000);
+beforeAll(buildServices);
 beforeEach(async () => {
   servers = await startServers();
   ids = await startFaultProxy(servers.emulator);

@@ -19,7 +19,7 @@ import { TENANTS, deployTenants } from './tenants.ts';
 
 const ROUND_TRIP_MS = 150;
 
-beforeAll(buildServices, 60_000);
+beforeAll(buildServices);
 
 const postgresTest = serverTests('postgres');
 

@@ -4,7 +4,7 @@ import { withSite } from './postgres-alone.ts';
 import { countsIn } from './same-ids.ts';
 import { buildServices } from '../testing/service-process.ts';
 
-beforeAll(buildServices, 60_000);
+beforeAll(buildServices);
 
 serverTests('postgres')(
   'BRK-4, DDP-2, RLY-4: two replicas of each service on one Postgres lose, double and reorder nothing while they are killed',

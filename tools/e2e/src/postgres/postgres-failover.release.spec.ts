@@ -5,7 +5,7 @@ import { query } from '../testing/postgres-address.ts';
 import { type Site, withSite } from './postgres-alone.ts';
 import { buildServices } from '../testing/service-process.ts';
 
-beforeAll(buildServices, 60_000);
+beforeAll(buildServices);
 
 async function untilSql(endpoint: string, condition: string): Promise<void> {
   await until(async () => (await query(endpoint, `SELECT ${condition} AS holds`)).rows[0].holds === true);

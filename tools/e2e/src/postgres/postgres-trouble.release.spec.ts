@@ -8,7 +8,7 @@ import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 
 const SERVICES: readonly ServiceName[] = ['relay', 'ingest', 'fold-worker'];
 
-beforeAll(buildServices, 60_000);
+beforeAll(buildServices);
 
 const postgresTest = serverTests('postgres');
 
@@ -54,7 +54,6 @@ pooledTests()(
       `${pooler}?sslmode=disable&options=-c%20search_path%3Dstaging`,
       /has the search_path .*, not staging as its URL specifies: .*ALTER ROLE \.\.\. SET search_path = staging/,
     ),
-  60_000,
 );
 
 const TROUBLE = 'OPS-1, OPS-6: a database that is away, silent or read-only makes services unready, and loses nothing';

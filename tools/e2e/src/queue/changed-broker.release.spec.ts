@@ -16,7 +16,7 @@ beforeAll(async () => {
   writeFileSync(path.join(folder, 'settings/0/tenant.json'), '{}');
   writeFileSync(path.join(folder, 'settings/0/tables/stock.json'), '{"entity":"ware"}');
   await buildServices();
-}, 60_000);
+});
 afterAll(async () => {
   for (const service of running) await service.destroy();
   rmSync(folder, { recursive: true });

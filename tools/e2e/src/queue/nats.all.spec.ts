@@ -16,7 +16,7 @@ const running: ServiceProcess[] = [];
 beforeAll(async () => {
   folder = mkdtempSync(path.join(tmpdir(), 'tidemark-nats-'));
   await buildServices();
-}, 60_000);
+});
 afterAll(async () => {
   for (const service of running) await service.destroy();
   rmSync(folder, { recursive: true });

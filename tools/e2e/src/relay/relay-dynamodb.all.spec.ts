@@ -31,7 +31,7 @@ let folder: string;
 beforeAll(async () => {
   folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-dynamodb-'));
   await buildServices();
-}, 60_000);
+});
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 // One relay for all tests, behind a proxy; each has a stream of its own, and leaves no rule behind.
@@ -52,19 +52,15 @@ interface Scene {
 }
 
 function relayTest(title: string, run: (scene: Scene) => Promise<void>): void {
-  dynamodbTest(
-    title,
-    async ({ endpoint }) => {
-      proxy ??= await startFaultProxy(endpoint);
-      if (relay === undefined) {
-        env = await dynamodbEnv(endpoint, proxy.endpoint);
-        const settings = { RELAY_PUSH_DEADLINE_SECS: '3', RELAY_CONTENTION_ROUNDS: '5', RELAY_TAIL_POLL_MS: '20' };
-        relay = await RelayProcess.start({ TIDEMARK_DATA: folder, ...env, ...settings });
-      }
-      await run({ relay, proxy });
-    },
-    60_000,
-  );
+  dynamodbTest(title, async ({ endpoint }) => {
+    proxy ??= await startFaultProxy(endpoint);
+    if (relay === undefined) {
+      env = await dynamodbEnv(endpoint, proxy.endpoint);
+      const settings = { RELAY_PUSH_DEADLINE_SECS: '3', RELAY_CONTENTION_ROUNDS: '5', RELAY_TAIL_POLL_MS: '20' };
+      relay = await RelayProcess.start({ TIDEMARK_DATA: folder, ...env, ...settings });
+    }
+    await run({ relay, proxy });
+  });
 }
 
 /** A second relay on the same tables, for all tests. */
@@ -330,27 +326,23 @@ relayTest(
   },
 );
 
-dynamodbTest(
-  'OPS-2: tables that the script makes are tables that a relay starts on',
-  async ({ endpoint }) => {
-    const names = { RELAY_DYNAMODB_TABLE: 'made_ops', RELAY_DYNAMODB_REGISTRY_TABLE: 'made_registry' };
-    const script = path.join(root, 'tools/launcher/script.mjs');
-    const make = () =>
-      promisify(execFile)(process.execPath, [script, 'tables', '--endpoint', endpoint], {
-        env: { ...process.env, ...names },
-      });
-    expect((await make()).stdout.split('\n')).toEqual(expect.arrayContaining(Object.values(names)));
-    expect((await make()).stdout.split('\n')).toEqual(expect.arrayContaining(Object.values(names)));
-    const started = await RelayProcess.start({
-      TIDEMARK_DATA: folder,
-      RELAY_STORE: 'dynamodb',
-      DYNAMODB_ENDPOINT: await underPolicies(endpoint),
-      ...names,
+dynamodbTest('OPS-2: tables that the script makes are tables that a relay starts on', async ({ endpoint }) => {
+  const names = { RELAY_DYNAMODB_TABLE: 'made_ops', RELAY_DYNAMODB_REGISTRY_TABLE: 'made_registry' };
+  const script = path.join(root, 'tools/launcher/script.mjs');
+  const make = () =>
+    promisify(execFile)(process.execPath, [script, 'tables', '--endpoint', endpoint], {
+      env: { ...process.env, ...names },
     });
-    await started.stop();
-  },
-  60_000,
-);
+  expect((await make()).stdout.split('\n')).toEqual(expect.arrayContaining(Object.values(names)));
+  expect((await make()).stdout.split('\n')).toEqual(expect.arrayContaining(Object.values(names)));
+  const started = await RelayProcess.start({
+    TIDEMARK_DATA: folder,
+    RELAY_STORE: 'dynamodb',
+    DYNAMODB_ENDPOINT: await underPolicies(endpoint),
+    ...names,
+  });
+  await started.stop();
+});
 
 describe('the bundle of the relay', () => {
   const bundle = path.join(root, 'dist/apps/relay');

@@ -7,7 +7,7 @@ import { post } from '../testing/http.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
 import { buildServices } from '../testing/service-process.ts';
 
-beforeAll(buildServices, 60_000);
+beforeAll(buildServices);
 
 const postgresTest = serverTests('postgres');
 const relays: RelayProcess[] = [];

@@ -6,7 +6,7 @@ import { dynamodbEnv } from '../testing/relay-dynamodb.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { runSharingSuite } from './sharing-suite.ts';
 
-beforeAll(buildServices, 60_000);
+beforeAll(buildServices);
 
 const onDynamodb = serverTests('dynamodb');
 let folder: string;

@@ -7,7 +7,7 @@ beforeAll(buildServices, 120_000);
 
 describe('on the embedded stores', () => {
   let site: SenderSite;
-  beforeAll(async () => void (site = await startLibrarySite({})), 60_000);
+  beforeAll(async () => void (site = await startLibrarySite({})));
   afterAll(() => site.remove());
 
   for (const [title, run] of LIBRARY_CASES) test(title, () => run(site));

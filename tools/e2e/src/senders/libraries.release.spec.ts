@@ -43,7 +43,6 @@ describe('on Postgres', () => {
         2, 0,
       ]);
     },
-    60_000,
   );
 
   for (const [title, run] of LIBRARY_CASES.slice(0, -1))

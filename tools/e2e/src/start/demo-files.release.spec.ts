@@ -4,8 +4,6 @@ import { sharedData, testWith } from '@tidemark/kernel/testing';
 import { Launcher, countsOf, type Site, newSite } from '../testing/launcher.ts';
 import { foldOf, opsOf, readViews } from '../testing/whole-path.ts';
 
-jest.setTimeout(120_000);
-
 let site: Site;
 const launchers: Launcher[] = [];
 

@@ -50,30 +50,26 @@ test('OPS-4: 50 readers that stall on pages of 7 MB are cut off, and others are 
   await until(async () => (await metric('tidemark_http_held_bytes{kind="answers"')) <= 192 * 1024 * 1024);
   expect((await (await fetch(`${url}/streams/big/ops`)).text()).length).toBeGreaterThan(7_000_000);
   expect(usageOf(service).peakMib).toBeLessThan(900);
-}, 100_000);
+});
 
 test.each([
   ['that are no JSON', 'x\n'],
   ['that seem to go on', '{,\n'],
-])(
-  'ING-14: 16 MiB of lines %s are refused within seconds',
-  async (_, line) => {
-    const { service, url } = await start('ingest', { ...newEnv(), ...CAPPED });
-    const before = usageOf(service).seconds;
-    const body = line.repeat((16 * 1024 * 1024) / line.length);
-    const headers = { 'content-type': 'application/x-ndjson' };
-    const answer = await fetch(`${url}/v1/ingest?table=events`, { method: 'POST', headers, body });
-    expect([answer.status, answer.headers.get('tidemark-outcome')]).toEqual([400, 'not-done']);
-    expect(await answer.text()).toContain('too many failed records: more than 100000');
-    const { peakMib, seconds } = usageOf(service);
-    process.stderr.write(
-      `${JSON.stringify(line)}: ${(seconds - before).toFixed(1)} s, peak ${Math.round(peakMib)} MiB\n`,
-    );
-    expect(seconds - before).toBeLessThan(10);
-    expect(peakMib).toBeLessThan(400);
-  },
-  100_000,
-);
+])('ING-14: 16 MiB of lines %s are refused within seconds', async (_, line) => {
+  const { service, url } = await start('ingest', { ...newEnv(), ...CAPPED });
+  const before = usageOf(service).seconds;
+  const body = line.repeat((16 * 1024 * 1024) / line.length);
+  const headers = { 'content-type': 'application/x-ndjson' };
+  const answer = await fetch(`${url}/v1/ingest?table=events`, { method: 'POST', headers, body });
+  expect([answer.status, answer.headers.get('tidemark-outcome')]).toEqual([400, 'not-done']);
+  expect(await answer.text()).toContain('too many failed records: more than 100000');
+  const { peakMib, seconds } = usageOf(service);
+  process.stderr.write(
+    `${JSON.stringify(line)}: ${(seconds - before).toFixed(1)} s, peak ${Math.round(peakMib)} MiB\n`,
+  );
+  expect(seconds - before).toBeLessThan(10);
+  expect(peakMib).toBeLessThan(400);
+});
 
 interface Part {
   readonly members: readonly { readonly field: string; readonly value: string }[];

@@ -50,7 +50,7 @@ test('OPS-3: what is still open at the deadline is cut off, and the exit is in o
   expect(stdout).toContain(
     '"connections":1,"message":"closed connections with open requests at the shutdown deadline"',
   );
-}, 60_000);
+});
 
 test('OPS-3: a second signal ends a service at once, also while it serves on', async () => {
   const { url, signal } = await start({ TIDEMARK_PRESTOP_SECS: '600', TIDEMARK_BODY_RATE: '0' });
@@ -62,7 +62,7 @@ test('OPS-3: a second signal ends a service at once, also while it serves on', a
   signal();
   expect((await service.exited).code).toBe(1);
   await client.all();
-}, 60_000);
+});
 
 test('SEC-1: a stream of events ends when its token is taken out of the file, and one whose token is left goes on', async () => {
   const file = path.join(folder, 'tokens.json');
@@ -83,4 +83,4 @@ test('SEC-1: a stream of events ends when its token is taken out of the file, an
   const reader = kept!.body!.getReader();
   for (let beats = 0; beats < 20; beats++) expect((await reader.read()).done).toBe(false);
   await reader.cancel();
-}, 60_000);
+});

@@ -23,7 +23,7 @@ test('OPS-4: bodies of 480 MB that come together are read one by one or refused,
   expect(new Set(statuses)).toEqual(new Set(['200', '503']));
   expect(peakKb(pid) - beforeKb).toBeLessThan(240_000);
   for (const { socket } of clients) socket.destroy();
-}, 60_000);
+});
 
 test('OPS-4: 32 clients that announce 8 MiB and send a byte now and then are sent away, and pushes go on', async () => {
   const { url } = await start({ RELAY_INTAKE: 'off' });

@@ -5,8 +5,6 @@ import { ask } from '../testing/http.ts';
 import { Launcher, type Site, newSite } from '../testing/launcher.ts';
 import { root } from '../testing/root.ts';
 
-jest.setTimeout(60_000);
-
 const TASKS = path.join(root, 'docs/examples/tasks.json');
 
 let site: Site;

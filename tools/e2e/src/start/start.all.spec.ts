@@ -3,8 +3,6 @@ import path from 'node:path';
 import { ask, post } from '../testing/http.ts';
 import { Launcher, type Site, hardKill, newSite, servicePids } from '../testing/launcher.ts';
 
-jest.setTimeout(60_000);
-
 let site: Site;
 let launcher: Launcher;
 

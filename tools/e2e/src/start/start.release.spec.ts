@@ -7,8 +7,6 @@ import { until } from '@tidemark/kernel/testing';
 import { ask } from '../testing/http.ts';
 import { Launcher, type Site, hardKill, newSite, servicePids } from '../testing/launcher.ts';
 
-jest.setTimeout(60_000);
-
 let site: Site;
 let launcher: Launcher;
 

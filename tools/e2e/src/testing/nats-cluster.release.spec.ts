@@ -23,7 +23,6 @@ clusterTest(
     await leader.server.restart();
     await cluster.inStep('KEPT');
   },
-  60_000,
 );
 
 async function connected(cluster: NatsCluster) {

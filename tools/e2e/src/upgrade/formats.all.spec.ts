@@ -68,7 +68,6 @@ test.each(STORES)(
     expect(stderr).toContain(path.join(data, file));
     expect(stderr).toMatch(/format 99\b/);
   },
-  60_000,
 );
 
 test('OPS-5: an op log of an older relay is migrated at the start, and serves what it holds', async () => {
@@ -80,7 +79,7 @@ test('OPS-5: an op log of an older relay is migrated at the start, and serves wh
   const { ops, next } = (await (await fetch(`${url}/streams/s/ops`)).json()) as { ops: object[]; next: number };
   expect([ops, next]).toEqual([[expect.objectContaining({ op_id: 'old', value: null })], 1]);
   expect(await relay.stop()).toMatchObject({ code: 0, stderr: '' });
-}, 60_000);
+});
 
 /** The tables of the first relays of the protocol: no format, no unknown fields, no presence. */
 const OLD_LOG = `

@@ -8,7 +8,7 @@ import { type ExpressHandler, startHandler } from './express-handler.ts';
 import { endLeases } from './mishaps.ts';
 import { type Relay, STREAM, WebhookSite } from './webhook-site.ts';
 
-beforeAll(buildServices, 60_000);
+beforeAll(buildServices);
 
 const SEQS = Array.from({ length: 150 }, (_, at) => at + 1);
 const isPaid = (seq: number): boolean => seq % 3 === 1;

@@ -6,7 +6,7 @@ import { buildServices } from '../testing/service-process.ts';
 import { deliverThroughMishaps, endLeases } from './mishaps.ts';
 import { Receiver, secretOf, STREAM, WebhookSite } from './webhook-site.ts';
 
-beforeAll(buildServices, 60_000);
+beforeAll(buildServices);
 
 test('CON-3, CON-5: a receiver gets each op once and in order through a kill, lost responses and new secrets, and so does a second installation', async () => {
   const other = await SenderSite.create();
@@ -30,7 +30,7 @@ test('CON-3, CON-5: a receiver gets each op once and in order through a kill, lo
     expect(metrics).toMatch(/^tidemark_webhook_ops_total\S* 81$/m);
     expect((await relay.service.stop()).code).toBe(0);
   }).finally(() => other.remove());
-}, 90_000);
+});
 
 test('over TLS only a receiver with a trusted certificate gets ops, and the failures of others name their cure', async () => {
   const [ours, theirs] = await Promise.all([makeCertificates(), makeCertificates()]);
@@ -53,4 +53,4 @@ test('over TLS only a receiver with a trusted certificate gets ops, and the fail
     expect(await outcomeOf('plain')).toMatch(/"cursor":0.*that the receiver serves https/);
     expect([trusted.effects, stranger.effects]).toEqual([site.pushed, []]);
   }).finally(() => [trusted, stranger].forEach((receiver) => receiver.close()));
-}, 60_000);
+});

@@ -10,7 +10,7 @@ import { buildServices } from '../testing/service-process.ts';
 import { deliverThroughMishaps } from './mishaps.ts';
 import { WebhookSite } from './webhook-site.ts';
 
-beforeAll(buildServices, 60_000);
+beforeAll(buildServices);
 
 const TAKEOVER = 'a second relay takes over from a killed one, and the receiver gets each op once and in order';
 const DRILL = 'a drill with all settings of production calls no receiver and says so, until it is resumed';
@@ -64,20 +64,16 @@ test(`CON-8: on SQLite ${DRILL}`, async () => {
     expect(stderr).toContain('tidemark log resume-webhooks');
     return { TIDEMARK_DATA };
   });
-}, 90_000);
+});
 
-serverTests('postgres')(
-  `CON-8: on Postgres ${DRILL}`,
-  async ({ endpoint }) => {
-    const [original, copy] = [await newDatabase(endpoint), await newDatabase(endpoint)];
-    await drill({ TIDEMARK_STORE: 'postgres', DATABASE_URL: original }, async () => {
-      const [from, to] = [original, copy].map((url) => new URL(url).pathname.slice(1));
-      const client = new pg.Client({ connectionString: endpoint });
-      await client.connect();
-      await client.query(`DROP DATABASE ${to}`);
-      await client.query(`CREATE DATABASE ${to} TEMPLATE ${from}`).finally(() => client.end());
-      return { DATABASE_URL: copy };
-    });
-  },
-  90_000,
-);
+serverTests('postgres')(`CON-8: on Postgres ${DRILL}`, async ({ endpoint }) => {
+  const [original, copy] = [await newDatabase(endpoint), await newDatabase(endpoint)];
+  await drill({ TIDEMARK_STORE: 'postgres', DATABASE_URL: original }, async () => {
+    const [from, to] = [original, copy].map((url) => new URL(url).pathname.slice(1));
+    const client = new pg.Client({ connectionString: endpoint });
+    await client.connect();
+    await client.query(`DROP DATABASE ${to}`);
+    await client.query(`CREATE DATABASE ${to} TEMPLATE ${from}`).finally(() => client.end());
+    return { DATABASE_URL: copy };
+  });
+});

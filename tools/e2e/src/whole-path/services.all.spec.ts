@@ -96,7 +96,7 @@ test('RLY-19, FLD-8: a record whose stream was erased is stored and folded anew,
     [{ ok: true }, op, 200],
     [{ duplicate: true }, op, 200],
   ]);
-}, 60_000);
+});
 
 test('OPS-1, OPS-2, SEC-1: the three services of a namespace carry a trace from HTTP to the fold, each for who may use it', async () => {
   const producer = makeToken('--name', 'producer', '--actions', 'insert', '--tenants', '*');
@@ -199,14 +199,10 @@ test('OPS-2, SEC-1: every problem of the settings is told at once, and no secret
   expect(fold.stderr).toMatch(/^fold-worker: FOLD_REDUCERS: .*none\.json: ENOENT/);
   const help = await start('relay', {}, '--help').exited;
   expect([help.code, help.stdout.includes('TIDEMARK_JWT_KEY_FILE')]).toEqual([0, true]);
-}, 60_000);
+});
 
-test.each(NAMES)(
-  'OPS-2: --help of the %s lists its settings',
-  async (name) => {
-    const { stdout } = await start(name, {}, '--help').exited;
-    const settings = [...stdout.matchAll(/^ {2}([A-Z][A-Z\d_]+) /gm)].map(([, setting]) => setting ?? '');
-    expect(settings.length).toBeGreaterThan(10);
-  },
-  60_000,
-);
+test.each(NAMES)('OPS-2: --help of the %s lists its settings', async (name) => {
+  const { stdout } = await start(name, {}, '--help').exited;
+  const settings = [...stdout.matchAll(/^ {2}([A-Z][A-Z\d_]+) /gm)].map(([, setting]) => setting ?? '');
+  expect(settings.length).toBeGreaterThan(10);
+});

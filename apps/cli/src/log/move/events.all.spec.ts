@@ -37,7 +37,7 @@ test('MOV-3, MOV-5: a sealed queue takes nothing, its events become ops of the o
   expect([await unsealQueue(source), await unsealQueue(source)]).toEqual([true, false]);
   expect(await broker.publish(topic, encodeEvent(event))).toMatchObject({ kind: 'stored' });
   expect([await (await source.log()).opStore.head('0.stock'), await deadLettersIn(broker)]).toEqual([1n, 1n]);
-}, 60_000);
+});
 
 test('MOV-3: the first events of a split leave a sealed queue, after the earlier events of their table', async () => {
   const broker = await source.broker();
@@ -51,7 +51,7 @@ test('MOV-3: the first events of a split leave a sealed queue, after the earlier
   const { opStore } = await source.log();
   expect(await new Layouts(opStore).of('0.stock')).toEqual({ partitions: 2, through: 1n });
   expect(await opStore.head(partition)).toBe(1n);
-}, 60_000);
+});
 
 test('MOV-3: an id keeps its fingerprint, its event and the end of its retention, and an expired one stays behind', async () => {
   const keyOf = (id: string) => ({ tenant: '0', table: 'stock', id, erasures: 0n, fingerprint: 5n });
@@ -67,4 +67,4 @@ test('MOV-3: an id keeps its fingerprint, its event and the end of its retention
   expect(await moveIdsOf(source, target, true, () => {})).toEqual({ ids: 2, unnamed: 1 });
   const ids = await target.ids();
   expect(ids.kind === 'listed' && (await Array.fromAsync(ids.list())).flat()).toEqual(live);
-}, 60_000);
+});
