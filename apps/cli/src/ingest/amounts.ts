@@ -52,12 +52,8 @@ export class Amounts {
     this.#decimal = decimal;
   }
 
-  get paths(): (readonly string[])[] {
-    return this.#fields.map(({ field }) => field.path);
-  }
-
   get columnNames(): string[] {
-    return this.paths.flatMap((path) => (path.length === 1 ? path : []));
+    return this.#fields.flatMap(({ field: { path } }) => (path.length === 1 ? path : []));
   }
 
   /** Call this with the header of a CSV file. */

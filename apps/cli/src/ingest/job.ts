@@ -85,7 +85,7 @@ export async function createUpload(job: ImportJob, report: Report, overrides: Pa
   const { Times } = await import('./times.ts');
   upload.times = new Times(totals, upload.idFields, { dates, allowUndated: call.flags.has('allow-undated') });
   const currencies = new Map<string, string>();
-  if (job.hasAmounts) upload.createAmounts = (mark) => new Amounts(totals, upload.idFields, currencies, mark);
+  if (job.hasAmounts) upload.createAmounts = () => new Amounts(totals, upload.idFields, currencies, decimal);
   if (options.isDryRun) report.gaps = new Gaps(totals);
   return upload;
 }
@@ -94,18 +94,12 @@ export async function createUpload(job: ImportJob, report: Report, overrides: Pa
 export async function checkInputs(job: ImportJob, upload: Upload, progress: Progress): Promise<CheckedInput[]> {
   const hasNotation =
     job.dates !== undefined || upload.times?.mayInferDates || job.hasAmounts || job.filters.length > 0;
-  const check = async (input: Input, given: InputOptions): Promise<CheckedInput> => {
-    const reading = hasNotation && input.isFile ? await upload.checkNotation(input, given, progress) : given;
-    if (reading.decimal !== given.decimal)
-      complain(`${input.name}: note: its numbers fit only --decimal ${reading.decimal}, and are read that way`);
-    return { input, reading };
-  };
   const checked: CheckedInput[] = [];
-  for (const input of job.inputs) checked.push(await check(input, job.reading));
-  // Beside a file with decimal commas, 1.250 is ambiguous in the others.
-  if (checked.some(({ reading }) => reading.decimal === 'comma'))
-    for (const [at, { input, reading }] of checked.entries())
-      if (reading.decimal === undefined) checked[at] = await check(input, { ...reading, decimal: 'unsure' });
+  for (const input of job.inputs) {
+    const reading =
+      hasNotation && input.isFile ? await upload.checkNotation(input, job.reading, progress) : job.reading;
+    checked.push({ input, reading });
+  }
   return checked;
 }
 

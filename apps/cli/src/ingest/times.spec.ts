@@ -177,44 +177,4 @@ describe('without an option', () => {
     expect(await ingest(csvOf(['3 Jun 2026']), '', { totals })).toMatchObject(kept);
     expect(await ingest(csvOf(['04/01/26', '3 Jun 2026']), '', { totals })).toMatchObject({ code: 1, stored: [] });
   });
-
-  const priced = {
-    totals: { usage: { ...dailyBy('at').usage, sum: ['cost'] } },
-    schema: { properties: { units: { type: 'number' } } },
-  };
-  const pricedCsv = (rows: string[]) =>
-    `id;at;cost;units\n${rows.map((row, at) => `${at};3 Jun 2026;${row}\n`).join('')}`;
-
-  test.each([
-    [['1,234.50;1', '3.50;2.5'], 'point', ['1234.50 1', '3.50 2.5']],
-    [['1.250;1', '1234,50 €;2'], 'comma', ['1250 1', '1234.50 2']],
-    [['1,5;1.250', 'Included;0,5'], 'comma', ['1.5 1250', 'Included 0.5']],
-  ])('the costs and units %j prove the decimal %s', async (rows, mark, expected) => {
-    const { code, stderr, stored } = await ingest(pricedCsv(rows), '', priced);
-    expect([code, stderr]).toEqual([0, like(`note: its numbers fit only --decimal ${mark}`)]);
-    expect(stored.map((text) => JSON.parse(text)).map(({ cost, units }) => `${cost} ${units}`)).toEqual(expected);
-    expect((await ingest(pricedCsv(rows), `--decimal ${mark} --dates dmy`, priced)).stored).toEqual(stored);
-  });
-
-  test('a remark below the table proves no decimal mark', async () => {
-    const content = `${pricedCsv(['1.250;1'])}9;see notes;1,2;1\n`.replace('3 Jun 2026', '2026-06-03');
-    expect(await ingest(content, '', priced)).toMatchObject({ code: 1, stored: [] });
-  });
-
-  test.each([
-    [['1,250;1'], ''],
-    [['1,250;1', '3.50;1'], ''],
-    [['1.234.567;1'], ''],
-    [['1234,50;1.250'], ''],
-    [['1.250;0,5'], ''],
-    [['1,50;1', '2.75;1'], ''],
-    [['1,50;2.75'], ''],
-    [['1,50;1'], '--decimal point'],
-  ])('the costs and units %j are refused with the options %j', async (rows, options) => {
-    expect(await ingest(pricedCsv(rows), options, priced)).toMatchObject({
-      code: 1,
-      stderr: like(/--decimal/),
-      stored: [],
-    });
-  });
 });

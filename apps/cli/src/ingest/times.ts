@@ -70,13 +70,6 @@ export class Times {
     return this.#uses.length > 0 && this.#options.dates === undefined && !this.#options.allowUndated;
   }
 
-  /** False if the record needs a time, but has no digit in any time field. */
-  mayHaveTime(text: string): boolean {
-    if (this.#options.allowUndated || this.#uses.length === 0) return true;
-    const record = readJson(text);
-    return this.#uses.some(({ field }) => /\d/.test(writtenText(valueAt(record, field)) ?? ''));
-  }
-
   /** A time that fails no record is no reason to rewrite the file, but it would be rewritten with the others. */
   classifyDates(entry: InputEntry): DateFinding[] {
     if ('error' in entry) return [];

@@ -2,12 +2,11 @@ import { connectIngest, type DetailedOutcome, type IngestClient } from '@tidemar
 import { type RecordField, fingerprintOf, type JsonValue, readJson } from '@tidemark/wire';
 import type { Api } from '../kit/api.ts';
 import { csvRecords } from '../input/csv/records.ts';
-import type { CsvColumn, ColumnOptions } from '../input/csv/columns.ts';
+import type { CsvColumn } from '../input/csv/columns.ts';
 import { type InputEntry, type Input, utf8Of } from '../input/input.ts';
 import { jsonRecords } from '../input/json-records.ts';
 import { Problem, type Progress, shortened } from '../kit/terminal.ts';
 import type { Amounts } from './amounts.ts';
-import { DecimalMarkProof } from './decimal-mark.ts';
 import { type Checked, type Identified, Ids } from './ids.ts';
 import { RowIds } from './row-ids.ts';
 import { columnTypesOf, findTable, type Table } from './table.ts';
@@ -51,7 +50,7 @@ export interface InputOptions {
   readonly format?: string | undefined;
   readonly encoding?: string | undefined;
   readonly numbers?: readonly string[] | undefined;
-  readonly decimal?: ColumnOptions['decimal'];
+  readonly decimal?: 'point' | 'comma' | undefined;
   /** The dates have only one reading, and are rewritten without `--dates`. */
   readonly hasEvidentDates?: boolean;
   /** Records that begin before this line are skipped. */
@@ -101,7 +100,7 @@ export class Upload {
   /** Set if the table has totals. */
   times: Times | null = null;
   /** Set if the totals have amounts. Each pass over a file needs its own result. */
-  createAmounts: ((decimal: InputOptions['decimal']) => Amounts) | null = null;
+  createAmounts: (() => Amounts) | null = null;
   readonly #api: Api;
   readonly #client: IngestClient;
   readonly #options: UploadOptions;
@@ -143,50 +142,25 @@ export class Upload {
 
   /**
    * Reads a file ahead of its import, and refuses it if `--dates` or `--decimal` does not fit. That may show only in a
-   * late row, such as the 13th of a month, when misread rows would be stored already. Returns how to read the file:
-   * where it needs an option but has only one reading, that replaces the option.
+   * late row, such as the 13th of a month, when misread rows would be stored already. Returns `reading`, with
+   * `hasEvidentDates` if the file's dates need no option.
    */
   async checkNotation(input: Input, reading: InputOptions, report: Progress): Promise<InputOptions> {
-    const amounts = this.createAmounts?.(reading.decimal);
+    const amounts = this.createAmounts?.();
     const times = this.times?.mayInferDates && !reading.hasEvidentDates ? this.times : null;
     const dates = new Set<DateFinding>();
-    let objection: Objection | null = null;
-    let needsMark = false;
     for await (const entries of this.#read(input, reading, amounts)) {
       this.#options.stop?.throwIfAborted();
       report(`checking ${input.name}`, input.share());
       for (const finding of entries.flatMap((entry) => times?.classifyDates(entry) ?? [])) dates.add(finding);
-      needsMark ||= entries.some((entry) => 'error' in entry && entry.needsMark);
-      objection = this.#findWrongNotation(entries, this.#rewrite(entries, reading, amounts));
-      if (objection !== null) break;
+      const objection = this.#findWrongNotation(entries, this.#rewrite(entries, reading, amounts));
+      if (objection === null) continue;
+      this.#refuse(input.name, objection);
+      return reading;
     }
-    if ((objection !== null || needsMark) && reading.decimal === undefined) {
-      const decimal = await this.#proveDecimalMark(input, reading, amounts, report);
-      if (decimal !== undefined) return this.checkNotation(input, { ...reading, decimal }, report);
-    }
-    this.#refuse(input.name, objection);
-    if (objection !== null || !dates.has('evident') || dates.has('unclear')) return reading;
+    if (!dates.has('evident') || dates.has('unclear')) return reading;
     // With readable times, the `where` of a total may select further amounts.
     return this.checkNotation(input, { ...reading, hasEvidentDates: true }, report);
-  }
-
-  /** Reads the amounts and the numeric columns as they are written. */
-  async #proveDecimalMark(
-    input: Input,
-    reading: InputOptions,
-    amounts: Amounts | undefined,
-    report: Progress,
-  ): Promise<InputOptions['decimal']> {
-    const typed = [...columnTypesOf(this.table.schema)].filter(([, { types }]) => types.includes('number'));
-    const columns = isCsv(input, reading) ? [...(reading.numbers ?? []), ...typed.map(([name]) => name)] : [];
-    const proof = new DecimalMarkProof([...(amounts?.paths ?? []), ...columns.map((name) => [name])]);
-    for await (const entries of this.#read(input, { ...reading, numbers: [], types: new Map() }, undefined)) {
-      this.#options.stop?.throwIfAborted();
-      report(`checking the numbers of ${input.name}`, input.share());
-      for (const entry of entries)
-        if ('text' in entry) proof.add(entry.text, this.times?.mayHaveTime(entry.text) ?? true);
-    }
-    return proof.mark;
   }
 
   async post(
@@ -198,7 +172,7 @@ export class Upload {
     const { name: file } = input;
     const { fromLine = 1 } = reading;
     const rowIds = this.#ids.isWholeRow ? new RowIds() : null;
-    const amounts = this.createAmounts?.(reading.decimal);
+    const amounts = this.createAmounts?.();
     this.#observer = observer;
     let isFirstBatch = true;
     for await (const all of this.#read(input, reading, amounts, this.#options)) {
@@ -295,7 +269,7 @@ export class Upload {
 
   #read(
     input: Input,
-    reading: InputOptions & Pick<ColumnOptions, 'types'>,
+    reading: InputOptions,
     amounts: Amounts | undefined,
     { found, warn }: Pick<UploadOptions, 'found' | 'warn'> = {},
   ): AsyncIterable<readonly InputEntry[]> {
@@ -306,7 +280,7 @@ export class Upload {
       ...this.#ids.columns,
       numbers: reading.numbers ?? [],
       decimal: reading.decimal,
-      types: reading.types ?? columnTypesOf(this.table.schema),
+      types: columnTypesOf(this.table.schema),
       keepsCells: this.#ids.isWholeRow,
       amounts: amounts?.columnNames,
       filters: this.#options.filters,

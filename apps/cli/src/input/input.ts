@@ -26,8 +26,6 @@ export interface Unreadable {
   readonly error: string;
   /** Whether the error shows that other records of the file may be misread, as with a wrong decimal mark. */
   readonly concernsFile?: boolean;
-  /** Whether only this record fails, for a number that has another decimal mark. */
-  readonly needsMark?: boolean;
 }
 
 export interface Readable {

@@ -40,7 +40,7 @@ export const table: CommandGroup = {
         'partitions N': 'as for table partition',
         'format json|csv': 'as for tidemark ingest',
         'encoding NAME': 'as for tidemark ingest',
-        'decimal point|comma': 'as for tidemark ingest, which may need it too',
+        'decimal point|comma': 'as for tidemark ingest, which then needs it too',
       },
       run: async (call) => (await work()).add(call),
     },

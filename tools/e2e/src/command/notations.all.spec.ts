@@ -14,16 +14,17 @@ const json = (...values: unknown[]) =>
 
 /** The table is made from `sample`, by default from the file itself. Without `option`, the import must ask for it. */
 const CASES = [
-  { name: 'commas.csv', content: semicolons('1,50', '2'), billed: ['7,2,3.50'] },
+  { name: 'commas.csv', content: semicolons('1,50', '2'), option: '--decimal comma', billed: ['7,2,3.50'] },
   { name: 'points.csv', content: semicolons('1.250', '750'), option: '--decimal comma', billed: ['7,2,2000'] },
   { name: 'dollars.csv', content: costs('$1.50', '($0.25)', '1.0E2', '0E-6176'), billed: ['7,4,101.25'] },
   {
     name: 'late.csv',
     sample: costs('1'),
     content: costs(...Array<string>(1100).fill('1.000'), '"0,5"'),
+    option: '--decimal comma',
     billed: ['7,1101,1100000.5'],
   },
-  { name: 'texts.json', sample: json(1), content: json(1, '4,00'), billed: ['7,2,5.00'] },
+  { name: 'texts.json', sample: json(1), content: json(1, '4,00'), option: '--decimal comma', billed: ['7,2,5.00'] },
   {
     name: 'accounts.csv',
     sample: costs('1'),
@@ -84,7 +85,7 @@ test('a required field with a proposed type must have a value', async () => {
 });
 
 test('a schema that demands numbers gets them from amounts with a currency, and still refuses words', async () => {
-  site.write('strict.csv', costs('1.25', '"2,50"'));
+  site.write('strict.csv', costs('1.250', '"2,50"'));
   expect((await site.command('ingest strict.csv --table strict')).stderr).toMatch(
     /--decimal comma\nnothing was stored/,
   );
@@ -95,22 +96,21 @@ test('a schema that demands numbers gets them from amounts with a currency, and 
 });
 
 test.each(FILTERED)('a count that filters by $field gets no row of a file with a wrong mark', async ({ table }) => {
-  site.write('filtered.csv', costs('1.250', '"2,500"'));
+  site.write('filtered.csv', costs('1.250', '"2,50"'));
   const line = `ingest filtered.csv --table ${table}`;
   expect(await site.command(line)).toMatchObject({ code: 1, stderr: like(/--decimal comma\nnothing was stored/) });
   await site.succeed(`${line} --decimal comma`);
   expect(await site.bill(table)).toEqual(['2026-04-01/2026-05-01,false,7,1']);
 });
 
-test('each file of a replacement needs its own proof of its notation', async () => {
-  site.write('german.csv', csvOf('1 Apr 2026,7,1.250', '2 Apr 2026,7,"0,50"'));
-  site.write('english.csv', csvOf('2026/04/03,7,"1,000.25"'));
-  site.write('unclear.csv', csvOf('2026/04/03,7,1.000'));
+test('a replacement reads dates with one reading, and erases nothing if a file has others', async () => {
+  site.write('evident.csv', csvOf('1 Apr 2026,7,1', '2026/04/02,7,2'));
+  site.write('unclear.csv', csvOf('4/3/2026,7,4'));
   const options = '--table sheets --replace --yes';
-  await site.succeed(`ingest german.csv english.csv ${options}`);
-  const stderr = like(/unclear.csv:2: .*may mean 1000[^]*nothing was erased/);
-  expect(await site.command(`ingest german.csv unclear.csv ${options}`)).toMatchObject({ code: 1, stderr });
-  expect(await site.sum('sheets')).toBe('3,2250.75');
+  await site.succeed(`ingest evident.csv ${options}`);
+  const stderr = like(/unclear.csv:2: .*give --dates[^]*nothing was erased/);
+  expect(await site.command(`ingest evident.csv unclear.csv ${options}`)).toMatchObject({ code: 1, stderr });
+  expect(await site.sum('sheets')).toBe('2,3');
 });
 
 test.each(['', ' --replace --yes'])('ingest%s refuses files in different currencies', async (options) => {

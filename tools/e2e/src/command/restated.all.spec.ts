@@ -93,7 +93,7 @@ test('--replace erases nothing if it refuses, or in a dry run', async () => {
   site.write('day-3.csv', csvOf('2026-04-03,acme,1'));
   site.write('gap.csv', csvOf('2026-04-01,acme,1', '2026-04-03,acme,1'));
   site.write('words.csv', `${FIRST}2026-04-04,acme,12 GB\n`);
-  site.write('commas.csv', `${FIRST}2026-04-04,acme,"1,500"\n`);
+  site.write('commas.csv', `${FIRST}2026-04-04,acme,"1,50"\n`);
   site.write('undated.csv', `${FIRST}soon,acme,1\n`);
   await site.succeed('ingest so-far.csv --table kept');
   const cases: [string, number, RegExp][] = [

@@ -22,7 +22,7 @@ export interface ColumnOptions {
   /** The types of the other columns, by name. The default is text. */
   readonly types?: ReadonlyMap<string, ColumnType>;
   /** The decimal mark of numbers. Without it, only numbers that have one meaning are read. */
-  readonly decimal?: DecimalNotation | undefined;
+  readonly decimal?: 'point' | 'comma' | undefined;
   /** Columns whose texts the caller reads as amounts, such as `$1.50`. */
   readonly amounts?: readonly string[] | undefined;
   /** Columns by which the `where` of a total selects rows. */
@@ -142,7 +142,7 @@ export class CsvColumns {
     const isFilter = this.#filters.includes(name);
     // As text, 1,250 or WAHR would fail the condition that it meets, and no invoice would notice.
     if (isFilter && (isNumber || type.types.includes('boolean'))) return { error, concernsFile: needsMark };
-    if (!type.allowsText) return { error, needsMark };
+    if (!type.allowsText) return { error };
     if (isFilter || isNumber) this.#note(`text in ${name}`, line, `stored as text: ${quoted(cell)} ${error}`);
     return asText;
   }
