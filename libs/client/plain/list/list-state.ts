@@ -70,7 +70,8 @@ export class ListState {
 
   /** Refused values go first, and this stream last. A cache goes before its pushed ops, or it would show old values. */
   #listEvictable(): string[] {
-    const keys = Object.keys(this.#state);
+    // The id of an op begins with its time, so older ops go first.
+    const keys = Object.keys(this.#state).sort();
     const withPrefix = (prefix: string): string[] => keys.filter((key) => key.startsWith(`${this.#name}.${prefix}`));
     const stream = JSON.stringify(this.#stream);
     const own = new Set([`list:[${stream},`, `pushed:${stream}.`].flatMap(withPrefix));
