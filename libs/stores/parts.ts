@@ -24,14 +24,12 @@ export function onPrimary<Parts extends StoreParts>(parts: Parts): Parts {
   return { ...parts, needsPrimary: () => true };
 }
 
-const PIN_MS = 30_000;
-
-/** Returns a check that accepts the reads of only one Postgres server, until that has served none for 30 seconds. */
-export function pinServer(clock: Clock): (server: string) => void {
+/** Returns a check that accepts the reads of only one Postgres server, until that has served none for `pinMs`. */
+export function pinServer(clock: Clock, pinMs = 30_000): (server: string) => void {
   let pinned = { server: '', untilMs: -Infinity };
   return (server) => {
     if (server !== pinned.server && clock.monotonic() < pinned.untilMs)
       throw new Fault('unavailable', 'Postgres has restarted, or DATABASE_URL leads to several servers: retry');
-    pinned = { server, untilMs: clock.monotonic() + PIN_MS };
+    pinned = { server, untilMs: clock.monotonic() + pinMs };
   };
 }

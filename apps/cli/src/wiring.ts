@@ -20,7 +20,7 @@ const SILENT = { info() {}, warn() {}, error() {} };
 const WORLD = { clock: systemClock, sleeper: systemSleeper, random: systemRandom, log: SILENT };
 const UNGUARDED: StoreParts = { ...WORLD, reach: withoutWaiting, warn: complain, isBulk: true };
 /** Commands that only read may use a Postgres standby, if all their reads come from it. */
-const READER_PARTS: StoreParts = { ...UNGUARDED, checkServer: pinServer(systemClock) };
+const READER_PARTS: StoreParts = { ...UNGUARDED, checkServer: pinServer(systemClock, Infinity) };
 export const PARTS: StoreParts = onPrimary(UNGUARDED);
 export const NO_METRICS = { round() {}, hole() {}, collision() {} };
 

@@ -49,6 +49,8 @@ export function openStandbyPulls(
   return async (thrown, pull) => {
     if (!standby.hasCaused(thrown)) throw thrown;
     await timelines.refresh();
+    // A server from before the last failover may have ops that the log has lost.
+    if (timelines.base < (options.timelines?.base ?? 0n)) throw thrown;
     const result = await pull(pulls);
     // Only the primary can tell that a cursor is wrong.
     if (result.kind === 'above_head') throw thrown;

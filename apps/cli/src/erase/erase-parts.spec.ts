@@ -83,5 +83,5 @@ test.each<[what: string, inLog: object[], inDocuments: object[], isOwn: boolean]
     isKnown: true,
   };
   expect(await hasOwnRecords({ relay: relay.api, fold, hasIngest: true }, holdings)).toBe(isOwn);
-  expect(relay.asked[1]).toBe(`GET /streams/${stream}/ops?since=7&limit=1`);
+  expect(relay.asked[1]).toBe(`GET /streams/${stream}/ops?since=7&limit=1&stale=0`);
 });

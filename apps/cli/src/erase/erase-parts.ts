@@ -87,7 +87,7 @@ export async function hasOwnRecords({ relay, fold }: Holders, { stream, kinds }:
   const { floor, isSplit } = await endsOf(relay, stream);
   // Only a table with a file of its own can be split.
   if (isSplit) return true;
-  const route = `/streams/${segment(stream)}/ops?since=${floor}&limit=1`;
+  const route = `/streams/${segment(stream)}/ops?since=${floor}&limit=1&stale=0`;
   const [op] = (await relay.request<PulledOps>('GET', route)).ops;
   if (op !== undefined) return parseReject(op.value ?? '') === null;
   const kind = kinds.find((one) => one === parseStreamName(stream)?.table) ?? kinds[0];

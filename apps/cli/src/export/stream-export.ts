@@ -277,7 +277,7 @@ export class StreamExport {
   /** Returns the end of the deleted range. The floor of the head route could also pass readable ops (EXP-7). */
   async #skipMissing(cursor: bigint): Promise<bigint> {
     const { api, skipsMissing } = this.#job;
-    const response = await api.send('GET', `/streams/${segment(this.stream)}/ops?since=${cursor}&limit=1`);
+    const response = await api.send('GET', `/streams/${segment(this.stream)}/ops?since=${cursor}&limit=1&stale=0`);
     if (response.status !== 410) throw new Problem(`${this.stream} changed during the export: run it again`);
     const floor = readFloor(api, response.headers);
     const what = `seqs ${cursor + 1n} to ${floor} of ${this.stream} were deleted before their export`;
