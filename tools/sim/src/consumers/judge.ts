@@ -12,7 +12,7 @@ const seqsBetween = (after: bigint, last: bigint): number[] =>
 
 /** Without strict order, a later op may pass this many that got one of these statuses, or no response. */
 const PASSED_MAX = 10;
-const PASSABLE = [401, 403, 422, 502, 504];
+const PASSABLE = [401, 403, 422, 502, 503, 504];
 
 /** Sees every write of the row, every request and every effect, and notes what breaks CON-1 to CON-5. */
 export class Judge {

@@ -67,10 +67,10 @@ export const CONSUMER_MUTANTS: Readonly<Record<string, ConsumerMutant>> = {
       };
     },
   },
-  'tries later ops after a 503': {
+  'tries later ops after a 429': {
     caughtIn: 'webhooks-passed',
     by: /CON-4/,
-    post: replaceStatus(503, 502),
+    post: replaceStatus(429, 502),
   },
   'parks after a 502 although no later op was accepted': {
     caughtIn: 'webhooks-passed',

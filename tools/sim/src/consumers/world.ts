@@ -111,7 +111,9 @@ export class ConsumerWorld {
   #receive(request: WebhookRequest): Reply {
     const [id, seqs] = [request.headers['webhook-id']!, seqsIn(request)];
     const { judge, network } = this;
-    if (this.isReceiverDown) return { kind: 'answered', status: 503 };
+    // Later ops may pass a 503, but not a 429.
+    const isLimited = this.#isUnordered && seqs.some((seq) => seq % 2 === 1);
+    if (this.isReceiverDown) return { kind: 'answered', status: isLimited ? 429 : 503 };
     if (network.isStormy && seqs.some((seq) => seq % POISON === 0)) {
       for (const seq of seqs) judge.refused.add(seq);
       network.anomalies.parked++;
