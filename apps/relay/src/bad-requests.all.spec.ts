@@ -310,7 +310,7 @@ describe('pulls of something', () => {
     expect(await warningOf('/streams/s/ops?since=0&limit=5&wait=0')).toEqual([200, undefined]);
     expect(await warningOf('/streams/s/ops?sinse=7')).toEqual([
       200,
-      'sinse: unknown query parameter; this route has only since, limit, wait; it was ignored',
+      'sinse: unknown query parameter; this route has only since, limit, wait, stale; it was ignored',
     ]);
     expect(await warningOf('/v1/streams/s?%0D%0Ax=1')).toEqual([
       200,
