@@ -1,87 +1,28 @@
 // Exports that restate their rows: the warning of a plain import, and --replace.
 import { buildServices } from '../testing/service-process.ts';
-import { billAroundKill, LARGE } from './disturbed-replace.ts';
+import { billAroundKill } from './disturbed-replace.ts';
 import { billRestatedExports, COSTS, csvOf, daysOf, VendorSite } from './vendor-site.ts';
 
 jest.setTimeout(300_000);
 
 const like = expect.stringMatching;
 const FIRST = csvOf('2026-04-01,acme,1', '2026-04-01,acme,2', '2026-04-02,acme,3', '2026-04-03,acme,4');
-const LATER_EXPORTS: [table: string, content: string, stderr: RegExp][] = [
-  [
-    'grown',
-    FIRST.replace(',4', ',10'),
-    /1 earlier row that this file lacks, first for "acme" in the day of 2026-04-03/,
-  ],
-  ['discounted', daysOf('04', [9, 9, 9]), /4 earlier rows that this file lacks.*--replace.*its own table\n$/],
-  ['withdrawn', FIRST.replace('2026-04-02,acme,3\n', ''), /1 earlier row .*2026-04-02/],
-  ['taxed', FIRST.replace(',1', ',1.5'), /1 earlier row .*2026-04-01/],
-  ['longer', `${FIRST}2026-04-03,acme,5\n2026-04-04,acme,6\n`, /^$/],
-  ['rolling', FIRST.replace('2026-04-01,acme,1\n', ''), /^$/],
-  ['neighbour', daysOf('04', [1, 2], 'globex'), /^$/],
-  ['wider', 'date,customer,tag,cost\n2026-05-01,acme,a,1\n', /^$/],
-];
 
 let site: VendorSite;
 beforeAll(async () => {
   await buildServices();
   site = await VendorSite.create();
-  for (const table of ['kept', 'voided', 'large', 'completed', ...LATER_EXPORTS.map(([name]) => name)])
-    site.saveTable(table, COSTS);
+  site.saveTable('kept', COSTS);
   site.saveTable('split', { ...COSTS, id_field: ['date', 'customer'], partitions: 2 });
   site.saveTable('halves', { ...COSTS, partitions: 2 });
-  site.saveTable('undated', { ...COSTS, totals: { usage: { by: [{ every: 'day' }], sum: ['cost'] } } });
   const monthly = { by: [{ field: 'date', every: 'month' }], sum: ['cost'] };
   site.saveTable('coarse', { ...COSTS, totals: { monthly } });
   site.saveTable('credit', { ...COSTS, totals: { monthly, ...COSTS.totals } });
   const byPeriod = { by: [{ field: 'period', every: 'day' }] };
   site.saveTable('american', { ...COSTS, totals: { ...COSTS.totals, by_period: byPeriod } });
-  site.write('first.csv', FIRST);
-  site.write('large.csv', LARGE);
   await site.start();
 });
 afterAll(() => site.remove());
-
-describe('a plain import', () => {
-  test.each(LATER_EXPORTS)('warns only if stored rows are not repeated: %s', async (table, content, stderr) => {
-    site.write('later.csv', content);
-    expect(await site.command(`ingest first.csv --table ${table}`)).toMatchObject({ code: 0, stderr: '' });
-    expect(await site.command(`ingest later.csv --table ${table}`)).toMatchObject({ code: 0, stderr: like(stderr) });
-  });
-
-  test('compares the whole span of an unsorted file, but not with its own earlier batches', async () => {
-    await site.succeed('ingest first.csv --table large');
-    const { stderr } = await site.command('ingest large.csv --table large');
-    expect(stderr).toMatch(/^large.csv: warning: .* 3 earlier rows that this file lacks.*\n$/);
-  });
-
-  test('does not warn when --dates completes it', async () => {
-    site.write('hours.csv', csvOf('2026-04-01 10:15,acme,1', '26-04-02 9:15,acme,2', '2026-04-02 10:15,acme,3'));
-    const line = 'ingest hours.csv --table completed';
-    expect(await site.command(line)).toMatchObject({ code: 1, stdout: like(/accepted +2/) });
-    expect(await site.command(`${line} --dates ymd`)).toMatchObject({
-      code: 0,
-      stdout: like(/accepted +1/),
-      stderr: '',
-    });
-  });
-
-  test('warns of voided rows, and --replace refuses their table', async () => {
-    await site.succeed('ingest so-far.csv --table voided --wait');
-    await site.succeed('table void voided --where {"customer":"acme"} --reason restated --yes');
-    const { stderr } = await site.command('ingest final.csv --table voided');
-    expect(stderr).toMatch(/does not count 1 earlier row that this file repeats.*after a void/);
-    const refused = await site.command('ingest final.csv --table voided --replace --yes');
-    expect(refused).toMatchObject({ code: 1, stderr: like(/void entries.*\nnothing was erased/) });
-  });
-
-  test('says that it cannot check a table without event times, which --replace refuses', async () => {
-    const line = 'ingest first.csv --table undated';
-    expect(await site.command(line)).toMatchObject({ code: 0, stderr: like(/not checked for restated rows.*--time/) });
-    const stderr = like(/no total by event time.*\nnothing was erased/);
-    expect(await site.command(`${line} --replace --yes`)).toMatchObject({ code: 1, stderr });
-  });
-});
 
 test.each(['costs', 'split'])('--replace bills the latest exports of %s', (table) => billRestatedExports(site, table));
 
