@@ -43,7 +43,7 @@ describe('a disturbed replacement', () => {
   afterAll(() => site?.remove());
 
   test.each([
-    ['SIGKILL', ERASES_VIEWS, 1, /^$/],
+    ['SIGKILL', ERASES_VIEWS, 1, /^warning: this erases 2 events of 2 days .*\n$/],
     ['SIGINT', STORES, 2, /interrupted\nthe table may be incomplete.*: THE COMMAND\n$/],
   ])('that gets %s at %s is completed by the same command', async (signal, pattern, nth, stderr) => {
     const ended = await runDisturbed(site, 'killed', { pattern, nth, disturb: (pid) => process.kill(pid, signal) });
