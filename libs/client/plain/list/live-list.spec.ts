@@ -1,3 +1,5 @@
+import { execFileSync } from 'node:child_process';
+import { pathToFileURL } from 'node:url';
 import { ListWorld, noNetwork } from '../../testing/list-world.ts';
 import { clearLists, type LiveList } from '../index.ts';
 
@@ -166,6 +168,17 @@ test('two edits reach subscribers at once, and a loop of 500 causes only a few s
   paste('b');
   expect(list.getSnapshot().documents.size).toBe(1000);
   expect(sizes.length).toBeLessThanOrEqual(20);
+});
+
+test('a subscriber gets all edits of a loop that ends the process', () => {
+  const script = `import { liveList } from '${pathToFileURL(require.resolve('../index.ts'))}';
+    const offline = { relayUrl: 'http://127.0.0.1', foldUrl: 'http://127.0.0.1', fetch: () => new Promise(() => {}) };
+    const list = liveList({ ...offline, stream: 'notes', kind: 'item', state: {} });
+    list.subscribe(({ unsent }) => console.log('unsent: ' + unsent));
+    for (let nth = 0; nth < 20; nth++) list.set('item' + nth, 'title', 'Tea');
+    process.exit();`;
+  const printed = execFileSync(process.execPath, ['--input-type=module', '--eval', script], { encoding: 'utf8' });
+  expect(printed).toMatch(/unsent: 20\n$/);
 });
 
 test('a list that shows the cache of another tab drops it when the log is replaced', async () => {
