@@ -20,7 +20,7 @@ const SILENT = { info() {}, warn() {}, error() {} };
 const WORLD = { clock: systemClock, sleeper: systemSleeper, random: systemRandom, log: SILENT };
 const UNGUARDED: StoreParts = { ...WORLD, reach: withoutWaiting, warn: complain, isBulk: true };
 /** Commands that only read may use a Postgres standby, if all their reads come from it. */
-const READER_PARTS: StoreParts = { ...UNGUARDED, checkServer: pinServer(systemClock, Infinity) };
+export const READER_PARTS: StoreParts = { ...UNGUARDED, checkServer: pinServer(systemClock, Infinity) };
 export const PARTS: StoreParts = onPrimary(UNGUARDED);
 export const NO_METRICS = { round() {}, hole() {}, collision() {} };
 
@@ -31,7 +31,7 @@ export function createAllTables(client: DynamoDBClient, env: NodeJS.ProcessEnv):
 }
 
 /** Opens the log and the archive of the services for reading. */
-export async function openLog(env: NodeJS.ProcessEnv): Promise<LifetimeParts> {
+export async function openLog(env: NodeJS.ProcessEnv, parts = PARTS): Promise<LifetimeParts> {
   const settings = readerSettings(env, 'FOLD_OP_STORE');
   const setting = env.FOLD_OPS_TABLE && !env.RELAY_DYNAMODB_TABLE ? 'FOLD_OPS_TABLE' : 'RELAY_DYNAMODB_TABLE';
   const config = readerConfig(settings, { setting });
@@ -43,7 +43,7 @@ export async function openLog(env: NodeJS.ProcessEnv): Promise<LifetimeParts> {
   const archive = await openArchive(settings, PARTS);
   if (archive === null && settings.TIDEMARK_ARCHIVE !== undefined)
     throw new Error('TIDEMARK_ARCHIVE: must be file:///absolute/path or s3://bucket/prefix');
-  const { opStore, lifetime } = await openOpLog(config, READER_PARTS, () => NO_METRICS);
+  const { opStore, lifetime } = await openOpLog(config, parts, () => NO_METRICS);
   return { ...WORLD, database: opStore, lifetime, archive };
 }
 
@@ -72,11 +72,11 @@ export async function openLogToWrite(
 }
 
 /** Opens the views of the fold-worker. Returns null if there are none. */
-export async function openServiceViews(env: NodeJS.ProcessEnv): Promise<Views | null> {
+export async function openServiceViews(env: NodeJS.ProcessEnv, parts = PARTS): Promise<Views | null> {
   const settings = readerSettings(env, 'FOLD_VIEWS');
   if (!VIEW_STORES.includes(settings.FOLD_VIEWS)) return null;
   if (settings.FOLD_VIEWS === 'sqlite' && !existsSync(viewsFile(settings))) return null;
-  return openViews(settings, { keepsIndexes: true }, READER_PARTS);
+  return openViews(settings, { keepsIndexes: true }, parts);
 }
 
 /** Opens new embedded views in this folder. */

@@ -24,7 +24,7 @@ import { DAMAGE_FIXES, damageOf, type StoreFile, storeFiles } from '../kit/store
 import { complain, messageOf, Problem, type Progress, say, sayJson, usage, withProgress } from '../kit/terminal.ts';
 import { reducersOf } from './reducers.ts';
 import { NOT_CHECKED, Summary } from './verify-summary.ts';
-import { openLog, openScratchViews, openServiceViews } from '../wiring.ts';
+import { openLog, openScratchViews, openServiceViews, PARTS, READER_PARTS } from '../wiring.ts';
 
 const SEQS_NAMED_MAX = 5;
 const VIEW_AHEAD = 'the watermark is at an op that the log lacks';
@@ -32,6 +32,7 @@ const VIEW_AHEAD = 'the watermark is at an op that the log lacks';
 export async function verify(call: Call): Promise<number> {
   const bytesPerMs = (Number(wholeOption(call, 'rate', 1n) ?? 16n) * 2 ** 20) / 1000;
   if (call.flags.has('repair') && !call.flags.has('views')) throw usage('--repair: needs --views');
+  const storeParts = call.flags.has('repair') ? PARTS : READER_PARTS;
   const sum = new Summary(call.json);
   let parts: LifetimeParts | undefined;
   let views: Views | null = null;
@@ -39,9 +40,9 @@ export async function verify(call: Call): Promise<number> {
     refuseForeignWal(...storeFiles(process.env).map(({ file }) => file));
     const files = await withProgress((report) => checkFiles(call, sum, report));
     if (files.get('log') === 'unusable') return sum.end();
-    const opened = (parts = await openLog(process.env));
+    const opened = (parts = await openLog(process.env, storeParts));
     if (files.get('views') !== 'unusable') {
-      views = await openServiceViews(process.env);
+      views = await openServiceViews(process.env, storeParts);
       if (views === null && call.flags.has('views'))
         throw new Error('found no views: set TIDEMARK_DATA and FOLD_VIEWS as for the fold-worker');
     }

@@ -160,6 +160,7 @@ async function print(call: Call, { follow }: { follow: boolean }): Promise<void>
   const cursor = since ?? 0n;
   if (cursor > 0n && cursor > BigInt((await fetchStaleEnds(api, stream)).head)) {
     // The relay would respond as if nothing were new, and the ops up to the cursor would never be printed.
+    // The first head may be that of a lagging standby, so only the primary's can refuse the cursor.
     const head = await api.head(stream);
     if (cursor > head && (head === 0n || !(await isBase(api, stream, cursor))))
       throw new Problem(

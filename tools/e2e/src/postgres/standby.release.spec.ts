@@ -72,6 +72,7 @@ standbyTest('OPS-10: a relay on a standby serves pulls, but nothing that an invo
   expect(await site.tidemark('pull', '0.calls', '--json')).toContain('e20');
   expect(await site.get('relay', '/v1/streams/notes/head?stale=1')).toMatchObject({ head: head - 1 });
   for (const options of [[], ['--views']]) await site.tidemark('log', 'verify', ...options);
+  await expect(site.tidemark('log', 'verify', '--views', '--repair')).rejects.toThrow('during recovery');
   const expected = {
     '/v1/streams': 200,
     '/v1/streams/notes': 200,
@@ -87,6 +88,22 @@ standbyTest('OPS-10: a relay on a standby serves pulls, but nothing that an invo
   };
   for (const [route, status] of Object.entries(expected))
     expect([route, await site.statusOf('relay', route)]).toEqual([route, status]);
+});
+
+standbyTest('OPS-10: a relay serves no pull from a standby that lacks the newest timeline', async (...servers) => {
+  await using site = await StandbySite.create(...servers);
+  await site.start(['relay']);
+  await push(site, 'before-restore');
+  await site.stop();
+  await site.pauseStandby();
+  site.set({ RELAY_RESTORED: 'once', DATABASE_URL: site.address.url });
+  await site.start(['relay']);
+  site.address.leadTo(site.standby);
+  await until(async () => (await site.statusOf('relay', '/v1/streams')) === 200);
+  expect(await site.statusOf('relay', '/streams/notes/ops')).toBe(503);
+
+  await query(site.standby, 'SELECT pg_wal_replay_resume()');
+  await until(async () => (await site.statusOf('relay', '/streams/notes/ops')) === 200);
 });
 
 standbyTest('OPS-10: no pull skips archived ops, although PgBouncer mixes both servers', async (...servers) => {
