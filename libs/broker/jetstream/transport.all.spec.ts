@@ -6,7 +6,6 @@ import { TcpProxy } from '@tidemark/tools-services';
 import { makeCertificates, serverTests } from '@tidemark/tools-services/testing';
 import { LONG_MS, SpecBroker, publish, textsOf } from '../testing/jetstream/broker.ts';
 
-const MS_MAX = 60_000;
 const LOST = 'lost the connection to the broker, reconnecting';
 const RECONNECTED = 'reconnected to the broker';
 
@@ -20,7 +19,7 @@ beforeAll(async () => {
   const { root, server } = await makeCertificates();
   const files = { ca: root, certificate: server.certificate, key: server.key, password: 'secret' };
   for (const [name, text] of Object.entries(files)) await writeFile(file(name), text);
-}, MS_MAX);
+});
 afterAll(() => rm(folder, { recursive: true }));
 afterEach(async () => {
   await spec?.end();
@@ -43,55 +42,47 @@ describe.each([
     };
   });
 
-  natsTest(
-    'an attempt that is greeted after its timeout leaves no second connection',
-    async ({ endpoint }) => {
-      proxy = await TcpProxy.before(endpoint);
-      spec = new SpecBroker(proxy.url.replace('127.0.0.1', 'localhost'), {
-        connectTimeoutMs: 3000,
-        auth: { kind: 'password', user: 'app', passwordFile: file('password') },
-        ...(hasTls && { tls: { caFile: file('ca'), handshakeFirst } }),
-      });
-      const { broker, worker } = await spec.start();
+  natsTest('an attempt that is greeted after its timeout leaves no second connection', async ({ endpoint }) => {
+    proxy = await TcpProxy.before(endpoint);
+    spec = new SpecBroker(proxy.url.replace('127.0.0.1', 'localhost'), {
+      connectTimeoutMs: 3000,
+      auth: { kind: 'password', user: 'app', passwordFile: file('password') },
+      ...(hasTls && { tls: { caFile: file('ca'), handshakeFirst } }),
+    });
+    const { broker, worker } = await spec.start();
 
-      proxy.cut();
-      proxy.leadTo(endpoint);
-      // The client begins its second attempt when the first has timed out.
-      const accepted = proxy.connections;
-      await until(() => proxy.connections >= accepted + 2);
-      proxy.heal();
-      await until(() => spec.hasLogged(RECONNECTED));
-      await until(() => proxy.openConnections === 1);
+    proxy.cut();
+    proxy.leadTo(endpoint);
+    // The client begins its second attempt when the first has timed out.
+    const accepted = proxy.connections;
+    await until(() => proxy.connections >= accepted + 2);
+    proxy.heal();
+    await until(() => spec.hasLogged(RECONNECTED));
+    await until(() => proxy.openConnections === 1);
 
-      expect(await publish(broker, 'after the outage')).toMatchObject({ kind: 'stored' });
-      expect(textsOf(await worker.fetch(2, LONG_MS))).toEqual(['after the outage']);
-      expect(spec.log.map(({ message }) => message)).toEqual([LOST, RECONNECTED]);
-      expect(proxy.openConnections).toBe(1);
-    },
-    MS_MAX,
-  );
+    expect(await publish(broker, 'after the outage')).toMatchObject({ kind: 'stored' });
+    expect(textsOf(await worker.fetch(2, LONG_MS))).toEqual(['after the outage']);
+    expect(spec.log.map(({ message }) => message)).toEqual([LOST, RECONNECTED]);
+    expect(proxy.openConnections).toBe(1);
+  });
 });
 
 describe('a host that stops reading', () => {
   const natsTest = serverTests('nats');
 
-  natsTest(
-    'is left although the send buffer is full, and the publishes are stored',
-    async ({ endpoint }) => {
-      proxy = await TcpProxy.before(endpoint);
-      spec = new SpecBroker(proxy.url);
-      const { broker } = await spec.start();
+  natsTest('is left although the send buffer is full, and the publishes are stored', async ({ endpoint }) => {
+    proxy = await TcpProxy.before(endpoint);
+    spec = new SpecBroker(proxy.url);
+    const { broker } = await spec.start();
 
-      proxy.stopReading();
-      // The kernel buffers some megabytes on loopback.
-      const texts = Array.from({ length: 32 }, (_, index) => String(index).padEnd(500_000));
-      const outcomes = await Promise.all(texts.map((text) => publish(broker, text)));
+    proxy.stopReading();
+    // The kernel buffers some megabytes on loopback.
+    const texts = Array.from({ length: 32 }, (_, index) => String(index).padEnd(500_000));
+    const outcomes = await Promise.all(texts.map((text) => publish(broker, text)));
 
-      expect(outcomes.map(({ kind }) => kind)).toEqual(texts.map(() => 'stored'));
-      expect(spec.hasLogged(RECONNECTED)).toBe(true);
-    },
-    MS_MAX,
-  );
+    expect(outcomes.map(({ kind }) => kind)).toEqual(texts.map(() => 'stored'));
+    expect(spec.hasLogged(RECONNECTED)).toBe(true);
+  });
 });
 
 describe.each([
