@@ -40,7 +40,7 @@ s3Test(
     const refused = open(endpoint, { credentials: { ...S3_CREDENTIALS, secretAccessKey: 'wrong' } });
     await fails(refused.get('a'), 'refuses s3:GetObject');
     await fails(refused.put('a', Buffer.from('x')), 'refuses s3:PutObject');
-    server.pause();
+    await server.pause();
     const hanging = open(endpoint).get('a');
     time.advance(20_000);
     await fails(hanging, 'does not respond');

@@ -73,7 +73,7 @@ clusterTest(
     const stream = streamOf(spec);
     const publishing = new Publishing(broker).after(300, () => {
       void cluster.leaderOf(stream).then(async ({ server }) => {
-        server.pause();
+        await server.pause();
         await spec.pass(20_000);
         server.resume();
       });

@@ -105,7 +105,7 @@ clusterTest(
     // It learns of the other servers from this one.
     const broker = await spec.openWithDefaults(follower.server.endpoint);
     await broker.openQueue(TENANT, 1n << 30n);
-    follower.server.pause();
+    await follower.server.pause();
     const outcome = await publish(broker, 'a', 'key').finally(() => follower.server.resume());
     expect(outcome.kind).toBe('stored');
     await cluster.inStep(stream);
@@ -129,7 +129,7 @@ clusterTest(
     const others = cluster.endpoints.filter((endpoint) => endpoint !== holder.server.endpoint);
     const elsewhere = await spec.open({ servers: others, timeoutMs: 5000 });
     const other = await elsewhere.consume(TENANT, { name: 'worker', ackWaitMs: LONG_MS });
-    holder.server.pause();
+    await holder.server.pause();
     // The queue and its other consumer get another leader.
     await until(async () => (await other.pending().catch(() => null)) !== null);
     const outcome = await publish(elsewhere, '4'.padEnd(30_000));

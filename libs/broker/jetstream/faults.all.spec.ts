@@ -75,7 +75,7 @@ natsTest('BRK-4: a server that is paused loses nothing and stores nothing twice'
   spec = new SpecBroker(nats.endpoint, { timeoutMs: SHORT_TIMEOUT_MS, clock: new ManualTime(), sleeper: { sleep } });
   const { broker } = await spec.start();
   if (!startedHere('SIGSTOP of the server', nats)) return;
-  nats.server.pause();
+  await nats.server.pause();
   repeats = 0;
   let ended = 0;
   const publishing = Array.from({ length: 20 }, (_, n) => publish(broker, `${n}`, `key ${n}`).finally(() => ended++));

@@ -7,6 +7,8 @@ export interface ProcessEntry {
   readonly startedAt: string;
   /** It holds no memory or files. It stays listed until it is reaped, which in a container may be never. */
   readonly isZombie: boolean;
+  /** The letter of proc(5), such as T for stopped. */
+  readonly state: string;
 }
 
 /**
@@ -26,6 +28,12 @@ export function isAlive({ pid, startedAt }: ProcessEntry): boolean {
   return now !== undefined && now.startedAt === startedAt && !now.isZombie;
 }
 
+/** Whether every thread of a process has stopped or ended; true on a system without /proc. */
+export function isStopped(pid: number): boolean {
+  const threads = unlessGone(() => readdirSync(`/proc/${pid}/task`)) ?? [];
+  return threads.flatMap((id) => entryOf(Number(id)) ?? []).every(({ state }) => ['T', 't', 'Z', 'X'].includes(state));
+}
+
 /** Sends SIGKILL to a process and its descendants, and returns the descendants. They need a moment to end. */
 export function killTree(pid: number): ProcessEntry[] {
   // A stopped parent starts no further child, and does not notice that its children die.
@@ -43,7 +51,7 @@ function entryOf(pid: number): ProcessEntry | undefined {
   const field = (number: number): string => fields[number - 3] as string;
   // The state is that of the main thread, which may end before the others.
   const isZombie = ['Z', 'X'].includes(field(3)) && Number(field(20)) <= 1;
-  return { pid, parent: Number(field(4)), startedAt: field(22), isZombie };
+  return { pid, parent: Number(field(4)), startedAt: field(22), isZombie, state: field(3) };
 }
 
 /** A system may also hide the processes of other users. */

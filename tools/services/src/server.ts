@@ -6,7 +6,7 @@ import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePort } from './free-port.ts';
 import type { OwnFolder } from './own-folder.ts';
-import { descendantsOf, isAlive, killTree, type ProcessEntry } from './process-tree.ts';
+import { descendantsOf, isAlive, isStopped, killTree, type ProcessEntry } from './process-tree.ts';
 
 export interface ServerPlan {
   readonly name: string;
@@ -104,8 +104,10 @@ export class Server {
   }
 
   /** Stops it in the middle of whatever it does; its sockets stay open and silent until it goes on. */
-  pause(): void {
+  async pause(): Promise<void> {
     this.#run?.child.kill('SIGSTOP');
+    // One thread gets the signal. Until that one is scheduled, the others still serve requests.
+    while (this.pid !== undefined && !isStopped(this.pid)) await sleep(1);
   }
 
   resume(): void {
