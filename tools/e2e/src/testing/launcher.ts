@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
-import { createServer } from 'node:net';
+import { connect, createServer } from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
 import { overridingEnvFile } from './env-file.ts';
@@ -42,12 +43,15 @@ export function urlsOf(env: NodeJS.ProcessEnv): Site['urls'] {
 export async function freePorts(count: number): Promise<number[]> {
   const servers = await Promise.all(
     Array.from({ length: count }, async () => {
-      const server = createServer();
+      const server = createServer((socket) => socket.destroy());
       await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
       return server;
     }),
   );
   const ports = servers.map((server) => (server.address() as { port: number }).port);
+  // A connection that the server closes leaves its port in TIME_WAIT. For that minute a service can bind the port, but
+  // Linux does not give it to anyone who listens on port 0.
+  await Promise.all(ports.map((port) => once(connect(port, '127.0.0.1').resume(), 'close')));
   await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
   return ports;
 }
