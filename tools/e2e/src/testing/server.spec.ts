@@ -66,7 +66,7 @@ test('a killed process that nobody reaps counts as gone', async () => {
     expect([isAlive(child), isAlive({ ...child, startedAt: '0' })]).toEqual([true, false]);
     process.kill(child.pid, 'SIGKILL');
     await until(() => !isAlive(child));
-    expect(descendantsOf(parent.pid as number)).toEqual([{ ...child, isZombie: true }]);
+    expect(descendantsOf(parent.pid as number)).toEqual([{ ...child, isZombie: true, state: 'Z' }]);
   } finally {
     parent.kill('SIGKILL');
     await once(parent, 'close');
