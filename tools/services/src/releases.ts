@@ -19,8 +19,10 @@ export const SIXTH_RELEASE = 'e71836ff';
 export const SEVENTH_RELEASE = 'a2b392e1';
 /** Version 0.7.0. It has no live lists, and its invoices do not notice an unfinished `ingest --replace`. */
 export const EIGHTH_RELEASE = 'e9586abe';
-/** Version 0.8.0: the only release that may run beside this build, and that a deployment may roll back to. */
-export const LAST_RELEASE = 'b3e58050';
+/** Version 0.8.0. It trusts a Postgres standby, and its live lists store no refusals. */
+export const NINTH_RELEASE = 'b3e58050';
+/** Version 0.9.0: the only release that may run beside this build, and that a deployment may roll back to. */
+export const LAST_RELEASE = '5f779f08';
 /** The commits whose data and clients this build must work with, oldest first. */
 export const RELEASES = [
   FIRST_RELEASE,
@@ -31,6 +33,7 @@ export const RELEASES = [
   SIXTH_RELEASE,
   SEVENTH_RELEASE,
   EIGHTH_RELEASE,
+  NINTH_RELEASE,
   LAST_RELEASE,
 ] as const;
 export type Release = (typeof RELEASES)[number];

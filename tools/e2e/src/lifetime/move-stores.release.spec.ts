@@ -10,6 +10,7 @@ import {
   FIRST_RELEASE,
   FOURTH_RELEASE,
   LAST_RELEASE,
+  NINTH_RELEASE,
   SECOND_RELEASE,
   SEVENTH_RELEASE,
   SIXTH_RELEASE,
@@ -148,6 +149,7 @@ describe('relays', () => {
   const builds = {
     current,
     last: '',
+    ninth: '',
     eighth: '',
     seventh: '',
     sixth: '',
@@ -160,6 +162,7 @@ describe('relays', () => {
   beforeAll(async () => {
     await buildServices();
     [builds.last, builds.first] = [await buildRelease(LAST_RELEASE), await buildRelease(FIRST_RELEASE)];
+    builds.ninth = await buildRelease(NINTH_RELEASE);
     builds.eighth = await buildRelease(EIGHTH_RELEASE);
     builds.seventh = await buildRelease(SEVENTH_RELEASE);
     builds.sixth = await buildRelease(SIXTH_RELEASE);

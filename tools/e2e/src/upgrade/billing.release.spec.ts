@@ -4,6 +4,7 @@ import {
   FIFTH_RELEASE,
   FOURTH_RELEASE,
   LAST_RELEASE,
+  NINTH_RELEASE,
   SEVENTH_RELEASE,
   SIXTH_RELEASE,
 } from '@tidemark/tools-services';
@@ -34,7 +35,7 @@ describe.each(STORES)('a split table with totals and an export on %s', (store) =
     await table.handOverTo(released);
   });
 
-  test.each([FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE, SEVENTH_RELEASE, EIGHTH_RELEASE] as const)(
+  test.each([FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE, SEVENTH_RELEASE, EIGHTH_RELEASE, NINTH_RELEASE] as const)(
     'OPS-5: continues after an upgrade from %s with a stop',
     async (release) => {
       await using site = await CallsSite.on(store, servers, await buildRelease(release));
@@ -79,7 +80,7 @@ test('INV-3: the last release continues a folder of invoices that this build beg
   await takeTurnsOnInvoices(site, released);
 });
 
-test.each([SIXTH_RELEASE, SEVENTH_RELEASE, EIGHTH_RELEASE] as const)(
+test.each([SIXTH_RELEASE, SEVENTH_RELEASE, EIGHTH_RELEASE, NINTH_RELEASE] as const)(
   'INV-3: the invoices of %s continue, and what they accepted stays accepted',
   async (release) => {
     await using site = await CallsSite.on('sqlite', undefined, await buildRelease(release));

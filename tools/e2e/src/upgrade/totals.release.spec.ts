@@ -8,6 +8,7 @@ import {
   FIFTH_RELEASE,
   FOURTH_RELEASE,
   LAST_RELEASE,
+  NINTH_RELEASE,
   SECOND_RELEASE,
   SEVENTH_RELEASE,
   SIXTH_RELEASE,
@@ -94,6 +95,7 @@ test.each([
   SIXTH_RELEASE,
   SEVENTH_RELEASE,
   EIGHTH_RELEASE,
+  NINTH_RELEASE,
   LAST_RELEASE,
 ] as const)(
   'TOT-4: the last release and this build both continue the totals that %s began',
