@@ -1,6 +1,12 @@
 const vm = require('node:vm');
 const { TestEnvironment } = require('jest-environment-node');
 const { shareCompiledModules } = require('./compile-once.cjs');
+const { isolated } = require('./isolated.mjs');
+
+// An editor starts Jest without the launcher. Child processes inherit the real variables, not a test file's copy.
+const kept = isolated(process.env);
+for (const name of Object.keys(process.env)) if (!(name in kept)) delete process.env[name];
+Object.assign(process.env, kept);
 
 /**
  * Jest's environment for Node, with an ordinary global object. Jest gives each file a global object behind a proxy, so

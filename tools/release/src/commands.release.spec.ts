@@ -23,7 +23,7 @@ beforeEach(() => {
   output = '';
   terminal = {
     root: `${folder}/checkout`,
-    env: { PATH: `${folder}:${process.env.PATH}`, NATS_URL: 'mine' },
+    env: { PATH: `${folder}:${process.env.PATH}`, DYNAMODB_ENDPOINT: 'mine' },
     stop: new AbortController().signal,
     say: (line) => (output += `${line}\n`),
     checkMachine: async () => new Map([['docker', 'start it']]),
@@ -59,7 +59,7 @@ test.each([
 });
 
 test('a release sets CI, and ignores the servers of the shell', async () => {
-  npmDoes('test -n "$CI" && test -z "$NATS_URL"');
+  npmDoes('test -n "$CI" && test -z "$DYNAMODB_ENDPOINT"');
   expect(await release('mutants')).toBe(0);
 });
 

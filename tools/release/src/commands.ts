@@ -20,7 +20,7 @@ interface Result {
 
 /** These variables change what the tests check, so a release ignores them. */
 const TEST_OVERRIDE =
-  /^(DATABASE_URL|NATS_URL|DYNAMODB_ENDPOINT|DEBIAN_SUITE|TIDEMARK_(SEED|PROPERTY_SEED|CRASH_MOMENTS|LAST_RELEASE))$/;
+  /^(ENGLISH_POSTGRES|DYNAMODB_ENDPOINT|DEBIAN_SUITE|TIDEMARK_(SEED|PROPERTY_SEED|CRASH_MOMENTS|LAST_RELEASE))$/;
 
 const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const;
 const SHARED_OPTIONS = { 'load-image': text, 'own-cluster': flag, list: flag, help: flag };

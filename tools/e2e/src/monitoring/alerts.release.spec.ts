@@ -22,6 +22,7 @@ import {
   writeTable,
 } from '../testing/monitored-services.ts';
 import { type RefusingReceiver, startRefusingReceiver } from '../testing/refusing-receiver.ts';
+import { overridingEnvFile } from '../testing/env-file.ts';
 import { root } from '../testing/root.ts';
 
 let services: MonitoredServices;
@@ -84,7 +85,8 @@ async function followRunbook(alert: string, { site }: Installation): Promise<voi
   expect(blocks).not.toEqual([]);
   const { relay: RELAY, ingest: INGEST, fold: FOLD } = site.urls;
   const ports = { RELAY_ADDR: new URL(RELAY).host, INGEST_ADDR: new URL(INGEST).host, FOLD_ADDR: new URL(FOLD).host };
-  const env = { ...process.env, ...ports, RELAY, INGEST, FOLD, PROMETHEUS: services.prometheus };
+  const urls = { RELAY, INGEST, FOLD, PROMETHEUS: services.prometheus };
+  const env = overridingEnvFile({ ...process.env, ...ports, ...urls }, root);
   for (const block of blocks)
     for (const command of block.trimEnd().split('\n')) {
       const script = `tidemark() { tools/launcher/tidemark.mjs "$@"; }\n${commandsIn(INTRODUCTION).join('')}${command}`;

@@ -54,6 +54,13 @@ test('tests and benchmarks get neither the AWS credentials nor the settings of t
   });
 });
 
+test('Jest without the launcher also drops the variables that lead to the data of a user', () => {
+  const names = ['DATABASE_URL', 'DATABASE_URL_FILE', 'PGHOST', 'NATS_URL', 'TIDEMARK_CONTEXT', 'DYNAMODB_ENDPOINT'];
+  const script = `require('./tools/launcher/jest-environment.cjs'); JSON.stringify(process.env)`;
+  const { stdout } = runAs('linux', ['-p', script], Object.fromEntries(names.map((name) => [name, 'mine'])));
+  expect(JSON.parse(stdout)).toEqual({ DYNAMODB_ENDPOINT: 'mine', AWS_EC2_METADATA_DISABLED: 'true' });
+});
+
 test('a service drains without a signal, even if its parent asks while it still loads', async () => {
   const env = { CONSOLE_ADDR: '127.0.0.1:0' };
   const child = fork(path.join(root, 'apps/console/src/main.ts'), { env, execArgv: [], silent: true });
