@@ -14,7 +14,7 @@ const [suite, ...args] = process.argv.slice(2);
 const file = await natsOfDebian({ ...process.env, DEBIAN_SUITE: suite });
 const [version] = /\d+\.\d+\.\d+/.exec(await run(file, ['--version']));
 say(`NATS ${version}`);
-const env = { ...process.env, NATS_URL: '', PATH: `${path.dirname(file)}${path.delimiter}${process.env.PATH}` };
+const env = { ...process.env, PATH: `${path.dirname(file)}${path.delimiter}${process.env.PATH}` };
 const [code] = await once(spawn('npm', ['test', '--', ...args], { cwd: root, env, stdio: 'inherit' }), 'exit');
 const isNamed = readFileSync(path.join(root, GUIDE), 'utf8').includes(version);
 if (!isNamed) say(`Debian ${suite} now has NATS ${version}: name it as a tested version in ${GUIDE}`);

@@ -2,7 +2,7 @@ import { copyFile, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { until } from '@tidemark/kernel/testing';
-import { makeCertificates, serverTests, startedHere } from '@tidemark/tools-services/testing';
+import { makeCertificates, serverTests } from '@tidemark/tools-services/testing';
 import { nkeys } from 'nats';
 import { checkVersion, versionWarnings } from './connect.ts';
 import type { JetStreamBrokerOptions } from './index.ts';
@@ -195,7 +195,6 @@ describe('with the tokens of an operator', () => {
     await expect(spec.open({ auth: { kind: 'creds', file } })).rejects.toMatchObject({ code: 'misconfigured' });
     await copyFile(access.files.creds, file);
     const broker = await spec.open({ auth: { kind: 'creds', file } });
-    if (!startedHere('restart of the server', nats)) return;
     await writeFile(file, 'nothing');
     await nats.server.crash();
     await nats.server.restart();

@@ -1,6 +1,6 @@
 import type { Sleeper } from '@tidemark/kernel';
 import { ManualTime, until } from '@tidemark/kernel/testing';
-import { serverTests, startedHere } from '@tidemark/tools-services/testing';
+import { serverTests } from '@tidemark/tools-services/testing';
 import { realTime } from '../testing/real-time.ts';
 import {
   LONG_MS,
@@ -34,7 +34,6 @@ function streamOf({ prefix }: SpecBroker): string {
 natsTest('BRK-4: after kill -9 of the server under publishes every answered message is stored once', async (nats) => {
   spec = new SpecBroker(nats.endpoint);
   const { broker } = await spec.start();
-  if (!startedHere('kill -9 of the server', nats)) return;
   const publishing = new Publishing(broker);
   const restart = () => void nats.server.crash().then(() => nats.server.restart());
   for (const answers of [100, 500, 900]) publishing.after(answers, restart);
@@ -45,7 +44,6 @@ natsTest('BRK-4: after kill -9 of the server under publishes every answered mess
 natsTest('BRK-2: a repeat is dropped even if its message was acked and the server killed since', async (nats) => {
   spec = new SpecBroker(nats.endpoint);
   const { broker, worker } = await spec.start();
-  if (!startedHere('kill -9 of the server', nats)) return;
   await publish(broker, 'a', 'key');
   await drain(worker);
   await nats.server.crash();
@@ -57,7 +55,6 @@ natsTest('BRK-5: delivery continues after kill -9 of the server, and nothing is 
   spec = new SpecBroker(nats.endpoint);
   // A delivery that gets lost comes again after the ack wait.
   const { broker, worker } = await spec.start({}, undefined, 1000);
-  if (!startedHere('kill -9 of the server', nats)) return;
   const waiting = worker.fetch(1, LONG_MS);
   await nats.server.crash();
   const restarting = nats.server.restart();
@@ -74,7 +71,6 @@ natsTest('BRK-4: a server that is paused loses nothing and stores nothing twice'
   };
   spec = new SpecBroker(nats.endpoint, { timeoutMs: SHORT_TIMEOUT_MS, clock: new ManualTime(), sleeper: { sleep } });
   const { broker } = await spec.start();
-  if (!startedHere('SIGSTOP of the server', nats)) return;
   await nats.server.pause();
   repeats = 0;
   let ended = 0;
@@ -215,7 +211,6 @@ natsTest('BRK-5: a fetch that is aborted while the server is down ends empty', a
   const sleep: Sleeper['sleep'] = async (ms, signal) => (skipsSleeps ? clock.advance(ms) : realTime.sleep(ms, signal));
   spec = new SpecBroker(nats.endpoint, { clock, sleeper: { sleep } });
   const { worker } = await spec.start();
-  if (!startedHere('kill -9 of the server', nats)) return;
   await nats.server.crash();
   await until(() => spec.hasLogged('lost the connection to the broker, reconnecting'));
   const stop = new AbortController();

@@ -6,7 +6,7 @@ import {
   expectPlansToSurviveGrowth,
 } from '@tidemark/driver/postgres/testing';
 import { until } from '@tidemark/kernel/testing';
-import { serverTests, startedHere, type PresentService } from '@tidemark/tools-services/testing';
+import { serverTests, type StartedService } from '@tidemark/tools-services/testing';
 import pg from 'pg';
 import type { Broker } from '../port.ts';
 import { drain, join } from '../testing/conformance/harness.ts';
@@ -23,7 +23,7 @@ interface Process {
 }
 
 interface Place {
-  readonly postgres: PresentService;
+  readonly postgres: StartedService;
   readonly schema: ScratchSchema;
   open(options?: Partial<PostgresBrokerOptions>): Promise<Process>;
   /** The ids in their order as texts, and the messages in that of the queue. */
@@ -153,7 +153,6 @@ jointTest(
 const SYNCED =
   'DDP-3: nobody sees a write before it is synced; without an answer it may be stored, and those behind it are not';
 jointTest(SYNCED, async ({ postgres, schema, open, stored }) => {
-  if (!startedHere(SYNCED, postgres)) return;
   const proxy = closeAfterTest(await Proxy.before(schema.url));
   const { publish } = await open({ url: proxy.url, poolMax: 1 });
   await requireStandby(postgres.endpoint, 'gone');

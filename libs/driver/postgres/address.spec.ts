@@ -200,7 +200,7 @@ test('OPS-2: the file of the URL gives each connection its login, but not anothe
 });
 
 describe('a server that offers no TLS', () => {
-  const plainTest = serverTests('postgres', () => ({ env: { ...process.env, DATABASE_URL: '' } }));
+  const plainTest = serverTests('postgres');
 
   plainTest(
     'SEC-1: is refused under require and used in plain text under prefer, with a warning if it is another host',

@@ -1,6 +1,6 @@
 import { until } from '@tidemark/kernel/testing';
 import pg from 'pg';
-import { serverTests, startedHere } from '@tidemark/tools-services/testing';
+import { serverTests } from '@tidemark/tools-services/testing';
 import { parseAddress } from './address.ts';
 import { PostgresConnection } from './connection.ts';
 import { changeOnce } from './migrate.ts';
@@ -259,7 +259,6 @@ describe('a connection', () => {
   postgresTest(
     'OPS-4: while a backend is stopped a read gives up on it, and the next one has another',
     async (postgres) => {
-      if (!startedHere('SIGSTOP of a backend', postgres)) return;
       const connection = await open(plain(postgres.endpoint));
       const [[pid] = [0]] = await connection.read<[number]>(PID);
       process.kill(pid, 'SIGSTOP');

@@ -6,8 +6,7 @@ import { open } from '../testing/postgres/database.ts';
 import { Proxy, closeAfterTest } from '../testing/postgres/index.ts';
 import { migrate } from './migrate.ts';
 
-// It creates roles, so the server must be its own.
-const postgresTest = serverTests('postgres', () => ({ env: { ...process.env, DATABASE_URL: '' } }));
+const postgresTest = serverTests('postgres');
 
 class CreateNothing {
   async up() {}

@@ -2,7 +2,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { readAll, someOps } from '../testing/index.ts';
-import { serverTests, skipped, startedHere } from '@tidemark/tools-services/testing';
+import { serverTests, skipped } from '@tidemark/tools-services/testing';
 import { Scratch } from '../testing/postgres/scratch.ts';
 
 const postgresTest = serverTests('postgres');
@@ -24,7 +24,6 @@ const TITLE =
 postgresTest(
   TITLE,
   async (postgres) => {
-    if (!startedHere(TITLE, postgres)) return;
     const scratch = await new Scratch(postgres.endpoint).make();
     const { opStore } = await scratch.open({ poolMax: 1 });
     for (let i = 0; i < 3; i++) await opStore.append('s', someOps(4, `before-${i}`));

@@ -3,7 +3,7 @@ import { Proxy } from '@tidemark/driver/postgres/testing';
 import type { Fault } from '@tidemark/kernel';
 import { until } from '@tidemark/kernel/testing';
 import { anOp, readAll, someOps } from '../testing/index.ts';
-import { serverTests, startedHere } from '@tidemark/tools-services/testing';
+import { serverTests } from '@tidemark/tools-services/testing';
 import { WRITER } from './index.ts';
 import { postgresPrefixRegistry } from './replicas.ts';
 import { Scratch } from '../testing/postgres/scratch.ts';
@@ -128,7 +128,6 @@ describe('a connection that breaks', () => {
   postgresTest(
     'RLY-6, OPS-2: after kill -9 of the server everything answered is there, and the same pool works',
     async (postgres) => {
-      if (!startedHere('kill -9 of Postgres', postgres)) return;
       const scratch = await new Scratch(postgres.endpoint).make();
       const { opStore } = await scratch.open();
       await Promise.all(Array.from({ length: 4 }, (_, i) => opStore.append(`s${i}`, someOps(5))));

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { chmodSync } from 'node:fs';
 import type { OpStore } from '../index.ts';
 import { anOp, readAll } from '../testing/index.ts';
-import { SmallDisk, serverTests, skipped, startedHere } from '@tidemark/tools-services/testing';
+import { SmallDisk, serverTests, skipped } from '@tidemark/tools-services/testing';
 import { Scratch } from '../testing/postgres/scratch.ts';
 
 /** Nothing that the server could make small. */
@@ -27,7 +27,7 @@ const dense = (count: number) => Array.from({ length: count }, (_, i) => BigInt(
 
 const FULL = { code: 'disk_full', outcome: 'not-done' };
 
-const postgresTest = serverTests('postgres', () => ({ env: { ...process.env, DATABASE_URL: '' } }));
+const postgresTest = serverTests('postgres');
 
 let small: SmallDisk | null = null;
 // After the server has been stopped.
@@ -38,7 +38,6 @@ const DATA =
 postgresTest(
   DATA,
   async (postgres) => {
-    if (!startedHere(DATA, postgres)) return;
     small = SmallDisk.mount(DATA, 24);
     if (small === null) return;
     const disk = small;
@@ -74,7 +73,7 @@ const onSmallDisk = serverTests('postgres', () => {
   disk = SmallDisk.mount(LOG, 160);
   if (disk === null) return {};
   chmodSync(disk.folder, 0o755);
-  return { folder: disk.folder, env: { ...process.env, DATABASE_URL: '' } };
+  return { folder: disk.folder };
 });
 afterAll(() => disk?.remove());
 
@@ -82,7 +81,6 @@ onSmallDisk(
   LOG,
   async (postgres) => {
     if (disk === null) return skipped(LOG, 'no right to mount a small disk');
-    if (!startedHere(LOG, postgres)) return;
     const scratch = await new Scratch(postgres.endpoint).make();
     const { opStore } = await scratch.open();
     disk.fill(60);

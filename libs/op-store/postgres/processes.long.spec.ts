@@ -1,9 +1,9 @@
-import { pooledTests, serverTests, startedHere } from '@tidemark/tools-services/testing';
+import { pooledTests, serverTests } from '@tidemark/tools-services/testing';
 import { AcknowledgedOps, killWriters, writeBeside } from '../testing/processes.ts';
 import { Scratch } from '../testing/postgres/scratch.ts';
 
 const serverTest = pooledTests();
-const ownServerTest = serverTests('postgres', () => ({ env: { ...process.env, DATABASE_URL: '' } }));
+const ownServerTest = serverTests('postgres');
 
 async function killsBeside(scratch: Scratch, url: string, kills: number): Promise<void> {
   const [answered, beside, store] = [new AcknowledgedOps(), new AcknowledgedOps(), scratch.shared(url)];
@@ -40,7 +40,6 @@ serverTest(
 ownServerTest(
   'RLY-6, RLY-18: 20 times the server is killed under two writing processes; nothing answered is lost, nothing is doubled',
   async (postgres) => {
-    if (!startedHere('kill -9 of Postgres', postgres)) return;
     const scratch = await new Scratch(postgres.endpoint).make();
     const store = scratch.shared();
     await (await store.open()).opStore.close();

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { connect } from 'nats';
-import { serverTests, startedHere } from './testing.ts';
+import { serverTests } from './testing.ts';
 
 const natsTest = serverTests('nats');
 
@@ -22,7 +22,6 @@ natsTest('an acked publish, and the memory of its id, survive kill -9 and restar
 
   expect(await publish('one')).toMatchObject({ seq: 1, duplicate: false });
   expect(await publish('one')).toMatchObject({ seq: 1, duplicate: true });
-  if (!startedHere('restart of NATS', nats)) return;
 
   await nats.server.crash();
   await nats.server.restart();

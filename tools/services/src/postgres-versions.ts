@@ -26,7 +26,7 @@ export async function withPostgres<T>(
     // The other programs of the package, such as its openssl, stay off PATH.
     await mkdir(links);
     await symlink(path.join(prefix, 'bin', 'initdb'), path.join(links, 'initdb'));
-    const own = { ...env, PATH: `${links}${path.delimiter}${env['PATH']}`, DATABASE_URL: '' };
+    const own = { ...env, PATH: `${links}${path.delimiter}${env['PATH']}` };
     const found = await run(path.join(await postgresPrograms(own), 'postgres'), ['--version']);
     if (!found.endsWith(` ${version}`)) throw new Error(`tests would start ${found}, not Postgres ${version}`);
     return await work(own);

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import pg from 'pg';
 import { pingPostgres } from './postgres.ts';
 import { descendantsOf, isAlive, type ProcessEntry } from './process-tree.ts';
-import { serverTests, startedHere } from './testing.ts';
+import { serverTests } from './testing.ts';
 
 const postgresTest = serverTests('postgres');
 
@@ -36,10 +36,8 @@ postgresTest('a committed row is there after kill -9 and restart', async (postgr
   const table = `services_${randomUUID().replaceAll('-', '')}`;
   await client.query(`CREATE TABLE ${table} (n bigint PRIMARY KEY)`);
   await client.query(`INSERT INTO ${table} VALUES (9007199254740993)`);
-  if (startedHere('restart of Postgres', postgres)) {
-    await postgres.server.crash();
-    await postgres.server.restart();
-  }
+  await postgres.server.crash();
+  await postgres.server.restart();
   await client.end().catch(() => {});
 
   const again = await connected(postgres.endpoint);
@@ -49,7 +47,6 @@ postgresTest('a committed row is there after kill -9 and restart', async (postgr
 });
 
 postgresTest('Postgres starts again after kill -9 although a backend could not end by itself', async (postgres) => {
-  if (!startedHere('restart of Postgres', postgres)) return;
   const client = await connected(postgres.endpoint);
   const [{ pid }] = (await client.query('SELECT pg_backend_pid() AS pid')).rows as [{ pid: number }];
   const backend = descendantsOf(postgres.server.pid as number).find((entry) => entry.pid === pid) as ProcessEntry;

@@ -7,11 +7,8 @@ import { OwnFolder, type Server, ServerAbsent, startOnFreePort, startServices } 
 import { NODE_FLAGS } from '../idle/idle-process.ts';
 import type { SystemServer } from './system.ts';
 
-/** Never a server that the environment names: the benchmark kills it. */
 export async function ownServer(name: 'postgres' | 'nats'): Promise<Server> {
-  const service = (await startServices({ [name]: true, env: { ...process.env, DATABASE_URL: '', NATS_URL: '' } }))[
-    name
-  ];
+  const service = (await startServices({ [name]: true }))[name];
   if (service.kind === 'started') return service.server;
   throw new ServerAbsent(service.kind === 'absent' ? service.reason : `${name} was not started`);
 }

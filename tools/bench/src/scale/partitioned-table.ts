@@ -66,7 +66,7 @@ export class PartitionedTable {
     const { dynamodb, nats, stop } = await startServices({
       dynamodb: true,
       nats: true,
-      env: { ...process.env, DYNAMODB_ENDPOINT: undefined, NATS_URL: undefined },
+      env: { ...process.env, DYNAMODB_ENDPOINT: undefined },
     });
     await using ending = new AsyncDisposableStack();
     ending.defer(stop);

@@ -20,7 +20,7 @@ export const TITLE = 'a log moves to DynamoDB, serves the commands, and is resto
 type CreateStack = (prefix: string, place: DynamodbPlace) => Promise<void>;
 
 export async function wholeProduct(endpoint: string, createStack: CreateStack): Promise<void> {
-  const { nats, stop } = await startServices({ nats: true, env: { ...process.env, NATS_URL: '' } });
+  const { nats, stop } = await startServices({ nats: true });
   closedAfterTest({ close: stop });
   if (nats.kind === 'absent') return skipped(TITLE, nats.reason);
   const place = await dynamodbPlace(endpoint);

@@ -62,8 +62,8 @@ export async function runSteps(page: string, steps: readonly Step[], prepare?: P
   if (steps.length === 0) throw new Error(`${page} has no block "sh first-steps"`);
   const commands = steps.map((step) => step.commands).join('');
   const needed = (Object.keys(SERVERS) as ServiceName[]).filter((name) => commands.search(SERVERS[name]) >= 0);
-  // The steps use the default names of tables and queues, so they get no server that the environment names.
-  const env = { ...process.env, DATABASE_URL: '', NATS_URL: '', DYNAMODB_ENDPOINT: '' };
+  // The steps use the default names of tables, so they get no emulator that the environment names.
+  const env = { ...process.env, DYNAMODB_ENDPOINT: '' };
   const servers = await startServices({ ...Object.fromEntries(needed.map((name) => [name, true])), env });
   const site = await newSite();
   let prepared: Prepared = {};

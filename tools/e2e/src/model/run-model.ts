@@ -1,11 +1,9 @@
 import { execFile } from 'node:child_process';
-import { endpointVariables } from '@tidemark/tools-services';
 import { root } from '../testing/root.ts';
 
 /** Runs `npm run test:model` on servers of its own, and returns its output. Rejects with the steps of a failure. */
 export function runModel(...args: string[]): Promise<string> {
-  const env = { ...process.env };
-  for (const name of Object.values(endpointVariables)) delete env[name];
+  const env = { ...process.env, DYNAMODB_ENDPOINT: undefined };
   const command = ['tools/launcher/test-model.mjs', '--no-shrink', ...args];
   return new Promise((resolve, reject) =>
     execFile(process.execPath, command, { cwd: root, env, maxBuffer: Infinity }, (error, stdout, stderr) =>

@@ -17,8 +17,7 @@ import { FAIL_OVER, PUBLISH_ALL, withoutReplicaIdentity } from './managed.ts';
 
 beforeAll(buildServices, 120_000);
 
-// It changes who may connect, so the server must be its own.
-const postgresTest = serverTests('postgres', () => ({ env: { ...process.env, DATABASE_URL: '' } }));
+const postgresTest = serverTests('postgres');
 
 const SERVICES = ['relay', 'ingest', 'fold-worker'] as const;
 

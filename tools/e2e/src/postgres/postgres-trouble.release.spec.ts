@@ -1,5 +1,5 @@
 import { SeededRandom } from '@tidemark/kernel/testing';
-import { SmallDisk, pooledTests, serverTests, startedHere } from '@tidemark/tools-services/testing';
+import { SmallDisk, pooledTests, serverTests } from '@tidemark/tools-services/testing';
 import type { ServiceName } from '../testing/launcher.ts';
 import { TcpProxy } from '@tidemark/tools-services';
 import { query } from '../testing/postgres-address.ts';
@@ -60,7 +60,6 @@ const TROUBLE = 'OPS-1, OPS-6: a database that is away, silent or read-only make
 postgresTest(
   TROUBLE,
   async (postgres) => {
-    if (!startedHere(TROUBLE, postgres)) return;
     const { endpoint, server } = postgres;
     const address = await TcpProxy.before(endpoint);
     const readOnly = (value: string) => () =>
@@ -99,7 +98,6 @@ afterAll(() => disk?.remove());
 postgresTest(
   FULL,
   async (postgres) => {
-    if (!startedHere(FULL, postgres)) return;
     const small = (disk = SmallDisk.mount(FULL, 64));
     if (small === null) return;
     await query(postgres.endpoint, `CREATE TABLESPACE small LOCATION '${small.folder}'`);

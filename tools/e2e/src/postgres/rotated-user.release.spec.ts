@@ -9,8 +9,7 @@ import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 
 beforeAll(buildServices, 120_000);
 
-// It creates roles, so the server must be its own.
-const postgresTest = serverTests('postgres', () => ({ env: { ...process.env, DATABASE_URL: '' } }));
+const postgresTest = serverTests('postgres');
 
 const RECOVERY_MS_MAX = 30_000;
 const ADVICE = 'ALTER ROLE second SET search_path = live';

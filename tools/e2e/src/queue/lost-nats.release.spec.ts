@@ -1,5 +1,5 @@
 import { until } from '@tidemark/kernel/testing';
-import { serverTests, snapshotOf, startedHere } from '@tidemark/tools-services/testing';
+import { serverTests, snapshotOf } from '@tidemark/tools-services/testing';
 import { connect } from 'nats';
 import { buildServices } from '../testing/service-process.ts';
 import { LOSS, QueueSite, expectNewEventsAfter, expectRepeatsAfter } from './queue-site.ts';
@@ -14,7 +14,6 @@ const untilWarned = (site: QueueSite) => until(async () => (await site.warnings(
 natsTest(
   'BRK-10: after NATS has lost its volume, repeats are stored and doctor names the loss',
   async (nats) => {
-    if (!startedHere('a lost volume', nats)) return;
     const loseVolume = await snapshotOf(nats.server, 'jetstream');
     await using site = new QueueSite({ NATS_URL: nats.endpoint });
     await expectRepeatsAfter(site, () => loseVolume().then(() => untilWarned(site)));
@@ -56,7 +55,6 @@ for (const action of ['DELETE', 'PURGE'])
 natsTest(
   'BRK-9: new events without an id are stored once after NATS has returned with an older disk',
   async (nats) => {
-    if (!startedHere('an older disk', nats)) return;
     await using site = new QueueSite({ NATS_URL: nats.endpoint });
     await expectNewEventsAfter(site, () => snapshotOf(nats.server, 'jetstream'));
     await untilWarned(site);

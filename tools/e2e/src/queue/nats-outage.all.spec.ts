@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { serverTests, startedHere } from '@tidemark/tools-services/testing';
+import { serverTests } from '@tidemark/tools-services/testing';
 import { post } from '../testing/http.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 import { withOrderedEvents } from './ordered-table.ts';
@@ -62,7 +62,6 @@ async function targetsOf(relay: string, stream: string): Promise<string[]> {
 natsTest(
   'BRK-5, ING-2: while the broker is killed and comes back the relay serves its log, and every event becomes one op, in order',
   async (nats) => {
-    if (!startedHere('an outage of the broker', nats)) return;
     const { url: ingest } = await start('ingest', nats.endpoint, withOrderedEvents(folder));
     const { url: relay, service } = await start('relay', nats.endpoint);
     expect(await checksOf(ingest)).toEqual({ dedupe: 'ok', broker: 'ok', queues: 'ok' });

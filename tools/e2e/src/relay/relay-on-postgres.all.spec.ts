@@ -2,7 +2,7 @@ import { setTimeout as after } from 'node:timers/promises';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { anOp } from '@tidemark/op-store/testing';
 import { decodePage, encodePush } from '@tidemark/wire';
-import { type PresentService, serverTests, startedHere } from '@tidemark/tools-services/testing';
+import { type PresentService, serverTests } from '@tidemark/tools-services/testing';
 import { post } from '../testing/http.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
 import { buildServices } from '../testing/service-process.ts';
@@ -115,7 +115,6 @@ postgresTest(
 postgresTest(
   'SEC-1, OPS-6: while Postgres is away refusals and readiness say so, and name neither its address nor its host',
   async (postgres) => {
-    if (!startedHere('kill -9 of Postgres', postgres)) return;
     const relay = await start(postgres);
     await postgres.server.crash();
     const port = new URL(postgres.endpoint).port;

@@ -4,7 +4,7 @@ import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { anOp } from '@tidemark/op-store/testing';
-import { serverTests, startedHere } from '@tidemark/tools-services/testing';
+import { serverTests } from '@tidemark/tools-services/testing';
 import { encodePush } from '@tidemark/wire';
 import pg from 'pg';
 import { post } from '../testing/http.ts';
@@ -112,7 +112,6 @@ postgresTest('OPS-8: what waiting cannot cure ends the process at once', async (
 postgresTest(
   'OPS-8, OPS-6: with a grace period a relay without its database stays ready, and refuses pushes as not done',
   async (postgres) => {
-    if (!startedHere('an outage of the database', postgres)) return;
     const env = { RELAY_STORE: 'postgres', RELAY_INTAKE: 'off', DATABASE_URL: postgres.endpoint };
     const [patient, released] = [start('relay', { ...env, TIDEMARK_STORE_GRACE_SECS: '600' }), start('relay', env)];
     const [{ url }, other] = [await patient.listening(), await released.listening()];
@@ -132,7 +131,6 @@ postgresTest(
 natsTest(
   'OPS-8, OPS-3: a service waits for NATS, names the setting, and ends in order when it is told to stop meanwhile',
   async (nats) => {
-    if (!startedHere('an outage of the broker', nats)) return;
     await nats.server.crash();
     const env = { TIDEMARK_BROKER: 'nats', NATS_URL: nats.endpoint };
     const [ingest, relay] = [start('ingest', env), start('relay', env)];
