@@ -1,7 +1,7 @@
 import { counted } from '@tidemark/kernel/counted';
 import { someOf } from '@tidemark/kernel/shortened';
 import { parseReject, rejectsTable } from '@tidemark/tables';
-import { decodeEvent } from '@tidemark/wire';
+import { decodeEvent, streamName } from '@tidemark/wire';
 import type { DeadLetter, TableIntake } from '@tidemark/wire/responses';
 import { findRejects } from './rejects.ts';
 import type { Read } from './result.ts';
@@ -105,14 +105,25 @@ function brokerWarnings({ tenant, concerns, reviewed }: Search, intake: Read<Tab
   return warnings;
 }
 
-/** A restore mostly loses the newest events, and nothing in the restored log shows that they ever existed. */
-function restoreWarnings({ concerns, reviewed }: Search, { restores = [] }: Read<TableIntake>): UnstoredWarning[] {
+/**
+ * A restore mostly loses the newest events, and nothing in the restored log shows that they ever existed. Restored
+ * views can also lack writes below their watermarks, which only a recount finds.
+ */
+function restoreWarnings(search: Search, { restores = [] }: Read<TableIntake>): UnstoredWarning[] {
+  const { tenant, table, concerns, reviewed } = search;
+  const recount = `recount the totals with \`${recountCommand(tenant, table)}\` where the fold-worker runs`;
   return restores
     .filter((time) => Date.parse(time) >= concerns.sinceMs && !reviewed?.ids.has(identifyRestore(time)))
     .map((time) => {
       const what = `the log was restored or failed over at ${time}, and lacks the events that its copy did not have`;
-      const fix = 'send them again, and then accept this; a failover to a synchronous standby has lost none';
+      const fix = `send them again, ${recount}, and then accept this; a failover to a synchronous standby has lost none`;
       const message = `${what}: ${fix}; ranges that begin later get no warning`;
       return { cause: 'restores', count: 1n, message, ids: [identifyRestore(time)] };
     });
+}
+
+/** A stream's name is escaped, so it needs no quotes. A tenant's leading dash would make it look like an option. */
+function recountCommand(tenant: string, table: string): string {
+  const stream = streamName(tenant, table);
+  return stream.startsWith('-') ? `tidemark log verify --views -- ${stream}` : `tidemark log verify ${stream} --views`;
 }

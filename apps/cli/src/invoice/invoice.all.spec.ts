@@ -365,7 +365,10 @@ describe('INV-3: usage that no invoice would bill', () => {
     await rowsOf(site.bill(1));
     const restores = ['2024-12-31T00:00:00.000Z', '2025-02-20T00:00:00.000Z'];
     Object.assign(site.relay['/intake/0/events']!, { restores });
-    await refused(site.bill(2), /restored or failed over at 2025-02-20/);
+    await refused(
+      site.bill(2),
+      /restored or failed over at 2025-02-20.*`tidemark log verify 0\.events --views`.*accept/,
+    );
     await reviewed(2, 'restores=1');
     await rowsOf(site.bill(3));
     expect(await site.run('query events usage --from 2025-02-01 --strict')).toMatchObject({ code: 1 });
