@@ -1,4 +1,5 @@
 import { serverTests, snapshotOf, startedHere } from '@tidemark/tools-services/testing';
+import { DiscardPolicy } from 'nats';
 import type { Broker, QueueContinuity } from '../port.ts';
 import { LONG_MS, SpecBroker, TENANT, drain, operatorOf, publish, textsOf } from '../testing/jetstream/broker.ts';
 import { NoResponse } from './errors.ts';
@@ -39,6 +40,43 @@ for (const consumer of ['an old', 'a new', 'no'])
     await using operator = await operatorOf(nats.endpoint);
     await operator.streams.purge(stream());
     await expectOneLoss(before);
+  });
+
+for (const isDrained of [false, true])
+  natsTest(`BRK-10: a limit is one loss if it removes a waiting message (rest drained: ${isDrained})`, async (nats) => {
+    spec = new SpecBroker(nats.endpoint);
+    const { broker, worker } = await spec.start();
+    const before = await continuity(broker);
+    await publishAll(broker, 'acked');
+    await drain(worker);
+    await publishAll(broker, 'lost', 'a', 'b');
+    await using operator = await operatorOf(nats.endpoint);
+    await operator.streams.update(stream(), { max_msgs: 3, discard: DiscardPolicy.Old });
+    expect((await operator.streams.info(stream())).state.messages).toBe(3);
+    expect(hasLost(before, await continuity(broker))).toBe(false);
+    await operator.streams.update(stream(), { max_msgs: 2 });
+    if (isDrained) expect(await drain(worker)).toEqual(['a', 'b']);
+    await expectOneLoss(before);
+  });
+
+for (const consumer of ['an old', 'a new'])
+  natsTest(`BRK-10: a delivery to ${consumer} consumer and a trim during a check are no loss`, async (nats) => {
+    spec = new SpecBroker(nats.endpoint);
+    const broker = await spec.open();
+    await broker.openQueue(TENANT, 10_000n);
+    const consume = () => broker.consume(TENANT, { name: 'worker', ackWaitMs: LONG_MS });
+    if (consumer === 'an old') await consume();
+    await publishAll(broker, 'a', 'b');
+    const before = await continuity(broker);
+    jest.spyOn(Trimmer.prototype, 'durables').mockImplementationOnce(async function (this: Trimmer, queueName) {
+      const durables = await this.durables(queueName);
+      await drain(await consume());
+      await broker.overwriteRemoved!(`${TENANT}.other`);
+      return durables;
+    });
+    expect(hasLost(before, await continuity(broker))).toBe(false);
+    await using operator = await operatorOf(nats.endpoint);
+    expect((await operator.streams.info(stream())).state.messages).toBe(0);
   });
 
 natsTest('BRK-10: a consumer without a leader leaves out only its own queue', async (nats) => {
