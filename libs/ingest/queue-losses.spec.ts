@@ -17,14 +17,15 @@ function open() {
   const deduplicator = new MemoryDeduplicator(new MemoryDedupeStore({ clock, random: new SeededRandom(1) }));
   const emptyLeases = () => new MemoryBroker({ clock, sleeper: clock }, new MemoryQueues(clock));
   const server = { leases: emptyLeases(), queue: queueOf('first', 0) };
+  const others = new Map<string, QueueContinuity>();
   const broker = {
-    continuityOf: async () => new Map([[TENANT, server.queue]]),
+    continuityOf: async () => new Map([[TENANT, server.queue], ...others]),
     acquireLease: (name: string, owner: string, ttlMs: number) => server.leases.acquireLease(name, owner, ttlMs),
     leaseOwner: (name: string) => server.leases.leaseOwner(name),
   };
-  const ingest = (place = 'nats') => new QueueLosses({ broker, deduplicator, clock, place });
+  const ingest = (places = ['nats']) => new QueueLosses({ broker, deduplicator, clock, places });
   const loseVolume = () => Object.assign(server, { leases: emptyLeases(), queue: queueOf('second', 0) });
-  return { clock, deduplicator, server, broker, ingest, loseVolume };
+  return { clock, deduplicator, server, others, broker, ingest, loseVolume };
 }
 
 async function check(...ingests: QueueLosses[]): Promise<string[]> {
@@ -51,7 +52,7 @@ test('BRK-10: the queue of another broker, and one of unknown identity, are no l
   const { server, ingest, loseVolume } = open();
   await check(ingest());
   loseVolume();
-  expect(await check(ingest('postgres'))).toEqual([]);
+  expect(await check(ingest(['postgres']))).toEqual([]);
   server.queue = queueOf(null, 0);
   expect(await check(ingest())).toEqual([]);
 });
@@ -115,4 +116,65 @@ test('BRK-10: 16 losses keep their warnings', async () => {
     server.queue = queueOf(`queue ${losses}`);
     expect(await check(ingest())).toHaveLength(losses);
   }
+});
+
+test.each([
+  ['replaced', queueOf('second')],
+  ['shortened', queueOf('first', 0, 4n)],
+])('BRK-10: a %s queue is one loss under a list that keeps one server', async (_, queue) => {
+  const { server, ingest } = open();
+  expect(await check(ingest(['a']), ingest(['a,b', 'a', 'b']))).toEqual([]);
+  server.queue = queue;
+  expect(await check(ingest(['c,b', 'c', 'b']))).toHaveLength(1);
+  expect(await check(ingest(['b']), ingest(['a,b', 'a', 'b']))).toHaveLength(1);
+});
+
+test('BRK-10: a loss also names the tenants whose queues cannot be read at that moment', async () => {
+  const { broker, ingest, loseVolume } = open();
+  await ingest().check([TENANT, 'missing']);
+  expect(await restoresOf(broker)).toEqual([]);
+  loseVolume();
+  await ingest().check([TENANT, 'missing']);
+  expect(await restoresOf(broker)).toMatchObject([{ lostBy: `${TENANT}, missing` }]);
+});
+
+describe.each(['running', 'new'])('a tenant that was added after a restore and two losses, with a %s ingest', (age) => {
+  test.each([
+    ['an empty broker', 0, 'second'],
+    ['an empty broker to which a relay has announced the restore', 1, 'second'],
+    ['a disk from between the losses', 2, 'second'],
+    ['a broker that has lost only its announcements', 0, 'first'],
+  ])('BRK-10: is named on %s', async (_, kept, identity) => {
+    const { clock, deduplicator, server, others, broker, ingest, loseVolume } = open();
+    const running = ingest();
+    await announceRestore(broker, { base: 5n, atMs: 0 });
+    for (const name of ['a', 'b', 'c']) {
+      server.queue = queueOf(name);
+      await check(running);
+      await clock.advance(1000);
+    }
+    others.set('newer', queueOf('first'));
+    expect(await check(running)).toHaveLength(2);
+    const commit = jest.spyOn(deduplicator, 'commit');
+    await check(running);
+    expect(commit).not.toHaveBeenCalled();
+
+    const announced = (await restoresOf(broker)).toReversed();
+    loseVolume();
+    others.set('newer', queueOf(identity));
+    for (const restore of announced.slice(0, kept)) await announceRestore(broker, restore);
+    expect((await check(age === 'new' ? ingest() : running))[0]).toContain(`${TENANT}, newer was`);
+  });
+});
+
+test.each([
+  [null, 1],
+  ['second', 0],
+])('BRK-10: if a broker forgets a restore, a queue that was known as %s gives %i losses', async (identity, losses) => {
+  const { server, broker, ingest, loseVolume } = open();
+  await announceRestore(broker, { base: 5n, atMs: 0 });
+  server.queue = queueOf(identity);
+  expect(await check(ingest(), ingest())).toEqual([]);
+  loseVolume();
+  expect(await check(ingest())).toHaveLength(losses);
 });

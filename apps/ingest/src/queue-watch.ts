@@ -79,7 +79,8 @@ export class QueueWatch {
   async checkLosses(): Promise<void> {
     const { broker, losses, tenants, log } = this.#parts;
     await queuesOf(broker, tenants())
-      .then((queues) => losses.check(queues))
+      // The broker does not list a tenant's queue while it is deleted.
+      .then((queues) => losses.check([...new Set([...queues, ...tenants()])]))
       .catch((thrown: unknown) => {
         log.warn({ err: asFault(thrown) }, 'cannot check the queues for lost events; will retry');
       });
