@@ -46,6 +46,7 @@ const RELEASE_SPECS = {
   installs: /\/e2e\/src\/packaging\/.*\.release\./,
   moto: /\/moto\.release\./,
   nats: /\/lost-nats\.release\./,
+  operatorActions: /\/operator-actions\.release\./,
   growth: /\/e2e\/src\/growth\/.*\.release\./,
   fullCpu: /\/overload\/cpu\.release\./,
   everyRelease: /\/every-release\.release\./,
@@ -200,10 +201,11 @@ function postgresSteps(all: readonly string[]): Step[] {
 function natsSteps(all: readonly string[]): Step[] {
   const specs = ofGate(all, ON_EVERY_NATS);
   const lost = matching(all, RELEASE_SPECS.nats);
-  return DEBIAN_SUITES.flatMap((suite) => [
+  const ofSuites = DEBIAN_SUITES.flatMap((suite) => [
     { name: suite, command: script('test-nats', suite, ...specs) },
     { name: `${suite}-disks`, command: script('test-nats', suite, '--release', ...lost) },
   ]);
+  return [...ofSuites, specStep('operator-actions', matching(all, RELEASE_SPECS.operatorActions))];
 }
 
 /** The whole part is one run of Jest, which keeps both workers busy. The steps of its folders repeat some of it. */
