@@ -12,9 +12,9 @@ import { Metrics, parseSettings } from '@tidemark/service-kit';
 import { type Server, natsForClusters, startServices } from '@tidemark/tools-services';
 import { snapshotOf } from '@tidemark/tools-services/testing';
 import { DiscardPolicy, nanos } from 'nats';
-import { brokerPlaces } from './broker-place.ts';
 import { ingest } from './ingest.ts';
 import { QueueWatch } from './queue-watch.ts';
+import { brokerPlaces } from './wiring.ts';
 
 const FIRST_SEED = Number(process.env.TIDEMARK_SEED ?? 1);
 const SEEDS = Array.from({ length: 6 }, (_, nth) => FIRST_SEED + nth);

@@ -1,6 +1,6 @@
 import { parseSettings } from '@tidemark/service-kit';
-import { brokerPlaces } from './broker-place.ts';
 import { ingest } from './ingest.ts';
+import { brokerPlaces } from './wiring.ts';
 
 // The first name of each case is that of the markers which released versions have saved.
 test.each([
