@@ -366,6 +366,16 @@ describe('verify', () => {
     expect(await wrong()).toEqual([]);
   });
 
+  it.each(['short', 'missing'])('LIF-17: finds a %s total whose next op is not folded yet', async (damage) => {
+    await ride(rig, S, 1, 2).then(() => rest(workerWith()));
+    const rows = rig.viewsStore.rows.get(JSON.stringify([S, 1, KIND]))!;
+    const { members } = rows.get('Bo')!.get('body')!;
+    if (damage === 'missing') rows.delete('Bo');
+    else members.set('', { ...members.get('')!, value: bodyOfRides([1]) });
+    await ride(rig, S, 3);
+    expect(await wrong()).toMatchObject([{ name: '["per_customer","Bo"]' }]);
+  });
+
   it('LIF-17: finds a wrong total and repairs it, without the file of the table', async () => {
     await ride(rig, S, 1, 2, 3).then(() => rest(workerWith()));
     const { members } = rig.viewsStore.rows

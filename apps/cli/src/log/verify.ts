@@ -328,7 +328,10 @@ function problemOf({ name, seqs }: ViewDifference, isViewToBlame: boolean): stri
 function whyNotCompared({ watermark: { floor }, notes }: StoredMark): string {
   if (floor > (notes?.erasedThrough ?? 0n))
     return `its view lacks ops up to seq ${floor}, which were removed before they were folded: only a backup of the views has them`;
-  return 'its documents have outlived ops that were erased or deleted; tidemark erase --documents-only removes those of an erased stream';
+  return (
+    'its documents have outlived ops that were erased or deleted; after retention that is normal, and needs no action; ' +
+    'tidemark erase --documents-only removes those of an erased stream'
+  );
 }
 
 async function inScratchViews<Result>(work: (scratch: Views) => Promise<Result>): Promise<Result> {
