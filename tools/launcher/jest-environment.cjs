@@ -1,3 +1,4 @@
+const { appendFileSync } = require('node:fs');
 const vm = require('node:vm');
 const { TestEnvironment } = require('jest-environment-node');
 const { shareCompiledModules } = require('./compile-once.cjs');
@@ -38,8 +39,10 @@ module.exports = class PlainGlobals extends TestEnvironment {
       if (!test?.concurrent) this.#openWaits.clear();
     }
     // Jest cannot skip a test that has begun, and would count one that lacks its server as passed.
-    if (name === 'test_start') this.global.isTestSkipped = false;
-    if (name === 'test_done' && this.global.isTestSkipped && test.errors.length === 0) test.status = 'skip';
+    if (name === 'test_start') this.global.skipReason = null;
+    if (name === 'test_done' && this.global.skipReason && test.errors.length === 0) skip(test, this.global.skipReason);
+    // A test that is declared as skipped has only its title as a reason.
+    if (name === 'test_skip' && test.mode === 'skip') skip(test, test.name);
   }
 
   async teardown() {
@@ -50,6 +53,13 @@ module.exports = class PlainGlobals extends TestEnvironment {
     await super.teardown();
   }
 };
+
+/** Jest's results have no place for the reason, so the launcher reads it from a file with one line for each test. */
+function skip(test, reason) {
+  test.status = 'skip';
+  const file = process.env.SKIP_REASONS_FILE;
+  if (file) appendFileSync(file, `${reason.split('\n')[0]}\n`);
+}
 
 /**
  * All files of a worker share stdout and stderr. A listener that one leaves there keeps its modules in memory, and the

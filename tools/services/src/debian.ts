@@ -39,7 +39,7 @@ async function fetchPackage(
   env: NodeJS.ProcessEnv,
 ): Promise<void> {
   if (!(await onPath('apt-get', env)) || !(await onPath('dpkg', env))) {
-    throw new ServerAbsent(`${packageName} is not on PATH, and there is no apt-get to fetch it with`);
+    throw new ServerAbsent(`${packageName} is not on PATH, and there is no apt-get to fetch it with: install it`);
   }
   const folder = await OwnFolder.make(tmpdir(), 'apt');
   const state = folder.path;
@@ -99,7 +99,7 @@ export async function systemPackage(name: string, libraries: RegExp, env: NodeJS
   const unpacked = path.join(cacheFolder(env), 'system', name);
   if (await isThere(unpacked)) return unpacked;
   if (!(await onPath('apt-get', env)) || !(await onPath('dpkg', env))) {
-    throw new ServerAbsent(`${name} is not on PATH, and there is no apt-get to fetch it with`);
+    throw new ServerAbsent(`${name} is not on PATH, and there is no apt-get to fetch it with: install it`);
   }
   const folder = await OwnFolder.make(tmpdir(), 'apt');
   try {
@@ -131,7 +131,7 @@ export function cacheFolder(env: NodeJS.ProcessEnv): string {
 /** Installs a package of the system's own suite, which only root can. `what` is missing without it. */
 export async function installPackage(name: string, what: string, env: NodeJS.ProcessEnv): Promise<void> {
   if (process.getuid?.() !== 0 || !(await onPath('apt-get', env)))
-    throw new ServerAbsent(`no ${what}, and no root with apt-get to install ${name}`);
+    throw new ServerAbsent(`there is no root with apt-get to install ${name}: install it, and put ${what}`);
   const install = ['-o', 'DPkg::Lock::Timeout=300', 'install', '-y', '--no-install-recommends', name];
   const options = { env: { ...env, DEBIAN_FRONTEND: 'noninteractive' } };
   try {

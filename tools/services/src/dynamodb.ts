@@ -45,7 +45,7 @@ export function dynamodbProgram(): string {
     accessSync(file, constants.X_OK);
     return file;
   } catch {
-    throw new ServerAbsent(`no DynamoDB stand-in: the package ${name} is not installed; set DYNAMODB_ENDPOINT`);
+    throw new ServerAbsent(`${name} is not installed: start a DynamoDB emulator, and set DYNAMODB_ENDPOINT`);
   }
 }
 

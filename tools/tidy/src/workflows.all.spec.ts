@@ -15,7 +15,8 @@ programTests('actionlint')('actionlint accepts the GitHub workflows', async ({ f
 test('the workflow of the gate runs the same steps as .ci/run', () => {
   const steps = (file: string) => read(file).match(/npm (test|run \S+( --\w*)*)/g);
   expect(steps('.ci/run')).toEqual(['npm test', 'npm run test:all -- --rest']);
-  expect(steps('.github/workflows/ci.yml')).toEqual(steps('.ci/run'));
+  // The job `platforms` repeats the first step.
+  expect(steps('.github/workflows/ci.yml')).toEqual([...steps('.ci/run')!, 'npm test']);
 });
 
 test('the workflow of the release check has a job for each list of steps', async () => {

@@ -41,9 +41,17 @@ test('on Windows the launcher runs the script of npm with Node, also under anoth
 test.each([
   ['win32', 'the tests need Linux, so run them in WSL 2'],
   ['darwin', 'the tests need Linux, so run them in a container or a virtual machine'],
-])('on %s the gate fails with one reason', (platform, reason) => {
+])('on %s the second step of the gate fails with one reason', (platform, reason) => {
   const { status, stdout } = runAs(platform, ['tools/launcher/test.mjs', '--rest'], { PATH: site.folder });
   expect([status, stdout.split('\n')[0]]).toEqual([1, `FAIL no test ran: ${reason}`]);
+});
+
+test('on macOS a quick spec without its server passes, and the file and the summary each give the reason once', () => {
+  const args = ['tools/launcher/test.mjs', '--quick', 'jetstream/jetstream.spec'];
+  const { status, stdout, stderr } = runAs('darwin', args, { PATH: site.folder, TIDEMARK_CACHE: site.folder });
+  expect(stderr.match(/^SKIPPED /gm)).toHaveLength(1);
+  expect(stdout).toMatch(/^skipped: (\d+) tests: nats-server is not on PATH.*\ntook .*\n.* 0 failed, \1 skipped\n$/);
+  expect(status).toBe(0);
 });
 
 test('tests and benchmarks get neither the AWS credentials nor the settings of the shell', () => {
