@@ -1,6 +1,6 @@
 import { type HttpResponse, json, listenPlainly } from '@tidemark/service-kit/plain';
 import { playDemo } from '../start/demo.ts';
-import { main } from '../main.ts';
+import { main } from '../testing/main.ts';
 
 const BASE = 1_798_240_348_633_000;
 

@@ -10,7 +10,7 @@ import { anOp } from '@tidemark/op-store/testing';
 import { json, listenPlainly } from '@tidemark/service-kit/plain';
 import { FIRST_EPOCH, NOTHING_FOLDED, type Views } from '@tidemark/views';
 import Sqlite from 'better-sqlite3';
-import { main } from '../main.ts';
+import { main } from '../testing/main.ts';
 import { openScratchViews } from '../wiring.ts';
 
 let folder: string;

@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { main } from '../main.ts';
+import { main } from './main.ts';
 
 export interface Printed {
   readonly code: number;

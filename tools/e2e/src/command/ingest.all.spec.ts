@@ -117,7 +117,10 @@ test('--wait names an op that was parked, and an amount that a total cannot read
 
 test('rows of an open pipe are posted at once, Ctrl-C says how to go on, and --from-line does so', async () => {
   const [program, ...launcher] = TIDEMARK.command;
-  const child = spawn(program, [...launcher, 'ingest', '-', '--format', 'csv', '--json'], { env: site.env });
+  const child = spawn(program, [...launcher, 'ingest', '-', '--format', 'csv', '--json'], {
+    cwd: site.folder,
+    env: site.env,
+  });
   const [ended, stderr] = [once(child, 'close'), text(child.stderr)];
   let stdout = '';
   child.stdout.on('data', (chunk) => (stdout += chunk));
