@@ -1,7 +1,7 @@
 // What Linux can check of other platforms. The job `platforms` of the workflow runs on the real ones.
 import { fork, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { STOP_MESSAGE } from '@tidemark/kernel';
 import { newSite, type Site } from '../testing/launcher.ts';
@@ -52,6 +52,26 @@ test('on macOS a quick spec without its server passes, and the file and the summ
   expect(stderr.match(/^SKIPPED /gm)).toHaveLength(1);
   expect(stdout).toMatch(/^skipped: (\d+) tests: nats-server is not on PATH.*\ntook .*\n.* 0 failed, \1 skipped\n$/);
   expect(status).toBe(0);
+});
+
+test.each([
+  ['installs again', 'for another system', { os: ['darwin'] }],
+  ['installs again', 'for another processor', { cpu: ['s390x'] }],
+  ['installs nothing', 'for this machine', { os: ['linux'], cpu: [process.arch] }],
+  ['installs nothing', 'absent', undefined],
+])('the launcher %s if an optional package is %s', (result, _, installed) => {
+  const inSite = (file: string) => path.join(site.folder, file);
+  const lockWith = (entry?: object) => JSON.stringify({ packages: { 'node_modules/native': entry } });
+  cpSync(path.join(root, 'tools/launcher'), inSite('tools/launcher'), { recursive: true });
+  mkdirSync(inSite('node_modules'));
+  writeFileSync(inSite('package-lock.json'), lockWith({ ...installed, optional: true }));
+  writeFileSync(inSite('node_modules/.package-lock.json'), lockWith(installed));
+  writeFileSync(inSite('npm'), '#!/bin/sh\n', { mode: 0o755 });
+  const script = `require(process.argv[1]).installWhatIsMissing()`;
+  // The real system counts, whatever `process.platform` says.
+  const args = ['-e', script, inSite('tools/launcher/install.mjs')];
+  const { status, stderr } = runAs('darwin', args, { PATH: site.folder });
+  expect([status, stderr.includes('npm ci')]).toEqual([0, result === 'installs again']);
 });
 
 test('tests and benchmarks get neither the AWS credentials nor the settings of the shell', () => {
