@@ -1,6 +1,6 @@
 import { requireStandby, ScratchSchema } from '@tidemark/driver/postgres/testing';
 import { until } from '@tidemark/kernel/testing';
-import { standbyTests } from '@tidemark/tools-services/testing';
+import { promote, standbyTests } from '@tidemark/tools-services/testing';
 import { PostgresHarness } from '../testing/postgres/broker.ts';
 import { realTime } from '../testing/real-time.ts';
 
@@ -27,7 +27,7 @@ standbyTest(
     const deliveries = await oldConsumer.fetch(10, 0);
     expect(deliveries).toHaveLength(2);
 
-    await copy.query('SELECT pg_promote()');
+    await promote(standby);
     const after = new PostgresHarness({ url: copy.url });
     const broker = await after.open();
     const next = await broker.publish(TOPIC, Buffer.from('new'), { idempotencyKey: 'new' });

@@ -1,6 +1,6 @@
 import { until } from '@tidemark/kernel/testing';
 import { anOp, someOps } from '../testing/index.ts';
-import { standbyTests } from '@tidemark/tools-services/testing';
+import { promote, standbyTests } from '@tidemark/tools-services/testing';
 import { Scratch } from '../testing/postgres/scratch.ts';
 import { inspectPostgres } from './inspect.ts';
 
@@ -60,8 +60,7 @@ standbyTest(
     await expect(opStore.ping()).rejects.toMatchObject(UNAVAILABLE);
     await expect(opStore.append('s', someOps(2))).rejects.toMatchObject(UNAVAILABLE);
     await reader.ping();
-    const look = await scratch.client(url);
-    await look.query('SELECT pg_promote()');
+    await promote(url);
     await opStore.ping();
     expect(await opStore.append('s', [anOp({ opId: 'after' })])).toEqual([{ kind: 'stored', seq: 2n }]);
     await scratch.closeAll();

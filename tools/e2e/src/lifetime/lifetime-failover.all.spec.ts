@@ -2,7 +2,7 @@ import { until } from '@tidemark/kernel/testing';
 import { connectPostgres } from '@tidemark/op-store/postgres';
 import { idsOf, someOps } from '@tidemark/op-store/testing';
 import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit/system';
-import { standbyTests } from '@tidemark/tools-services/testing';
+import { promote, standbyTests } from '@tidemark/tools-services/testing';
 import pg from 'pg';
 import { closedAfterTest } from '../testing/lifetime-places.ts';
 
@@ -21,7 +21,7 @@ standbyTests()(
     closedAfterTest({ close: () => client.end() });
     await until(async () => (await client.query(`SELECT FROM pg_class WHERE relname = 'log_lifetime'`)).rowCount !== 0);
     expect(await (await open(standby)).lifetime.beginTimeline()).toBe(false);
-    await client.query('SELECT pg_promote()');
+    await promote(standby);
     await client.query(
       'CREATE ROLE app LOGIN; GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO app',
     );

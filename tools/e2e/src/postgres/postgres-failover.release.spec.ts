@@ -1,5 +1,5 @@
 import { SeededRandom, until } from '@tidemark/kernel/testing';
-import { standbyTests } from '@tidemark/tools-services/testing';
+import { promote, standbyTests } from '@tidemark/tools-services/testing';
 import { TcpProxy } from '@tidemark/tools-services';
 import { query } from '../testing/postgres-address.ts';
 import { type Site, withSite } from './postgres-alone.ts';
@@ -18,7 +18,7 @@ afterEach(() => address?.close());
 async function failOver(site: Site, standby: string): Promise<void> {
   address?.leadTo(standby);
   await site.untilReady(503);
-  await query(standby, 'SELECT pg_promote()');
+  await promote(standby);
   await site.untilReady(200);
 }
 

@@ -1,7 +1,7 @@
 /** Variations of standby.all.spec.ts, and what the other services and the command do on a standby. */
 import { until } from '@tidemark/kernel/testing';
 import { startPooler } from '@tidemark/tools-services';
-import { standbyTests } from '@tidemark/tools-services/testing';
+import { promote, standbyTests } from '@tidemark/tools-services/testing';
 import { untilPasses } from '../testing/deployment.ts';
 import { query } from '../testing/postgres-address.ts';
 import { buildServices } from '../testing/service-process.ts';
@@ -181,7 +181,7 @@ standbyTest(
     site.set({ FOLD_VIEWS: 'sqlite', DATABASE_URL: site.standby });
     const starting = site.start(['fold-worker']);
     await until(() => site.service('fold-worker').warnings().join().includes('during recovery'));
-    await query(site.standby, 'SELECT pg_promote()');
+    await promote(site.standby);
     await starting;
     await site.untilCounted();
   },
