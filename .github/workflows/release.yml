@@ -1,5 +1,6 @@
 # The checks beyond the gate, one job for each step: on a tag the release list, and otherwise all of them. Then the
-# files of a release become artifacts of the run. Nothing is published. CONTRIBUTING.md says what the steps check.
+# files of a release become artifacts of the run. Nothing is published.
+# docs/internals/releasing.md says what the steps check.
 name: Release
 
 on:
