@@ -6,6 +6,7 @@ export type { KeyedRows, KeyedSql } from './keyed-rows.ts';
 export { changeIfPossible, changeOnce, migrate, type PostgresSchema } from './migrate.ts';
 export { type DatabaseOptions, openPostgres } from './open.ts';
 export { type PostgresPool, sessionOf } from './pool.ts';
+export { SERVER_ID } from './primary-guard.ts';
 export type { SchemaProblem } from './schema-guard.ts';
 export { uuidArray, uuidsIn } from './uuid-array.ts';
 export { channelOf, Notifier, PostgresListener, type ListenOptions } from './listener.ts';

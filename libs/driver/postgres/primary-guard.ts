@@ -1,0 +1,28 @@
+/** Keeps a process from reading a standby, or an old primary that stays reachable after a switch (OPS-10). */
+import { Fault } from '@tidemark/kernel';
+
+/** An SQL expression that differs between servers, and after a restart. */
+export const SERVER_ID = 'extract(epoch FROM pg_postmaster_start_time())::text';
+
+/**
+ * Fails on a standby as a write does, so the session is replaced. On a primary it takes no transaction id, and passes
+ * in a read-only transaction too. Every transaction needs it, because a pooler can run each on another server.
+ */
+export const PRIMARY_GUARD = `SELECT ${SERVER_ID}, current_setting('default_transaction_read_only'),
+  CASE WHEN pg_is_in_recovery() THEN pg_current_xact_id() END; `;
+
+/** The last writable server of each database. All pools share it, since one that only reads may never reach that. */
+const writableServers = new Map<string, unknown>();
+
+/**
+ * Records a writable server, and returns a fault for a read-only one if another was writable. `rows` are those of the
+ * statement that began a transaction, which passes if it had no {@link PRIMARY_GUARD}.
+ */
+export function checkPrimary(where: string, rows: readonly unknown[][] = []): Fault | null {
+  const [server, readOnly] = rows[0] ?? [];
+  if (readOnly === 'off') writableServers.set(where, server);
+  const writable = writableServers.get(where) ?? server;
+  if (readOnly !== 'on' || server === writable) return null;
+  const what = 'is read-only, and has been replaced or restarted';
+  return new Fault('unavailable', `${where} ${what}: retry when its address leads to a writable server`);
+}
