@@ -25,6 +25,7 @@ import { assertStorable, isStorable, refusalOf } from './storable.ts';
 import { burnedThrough, floor, read, readAhead, seqOf } from './read.ts';
 import { postgresPrefixRegistry, postgresPresenceBoard } from './replicas.ts';
 import { checkEncoding, checkOrder, SCHEMA, updateChanges } from './schema.ts';
+import { SchemaCheck } from './schema-check.ts';
 import { describe, ends, erase, head, list } from './streams.ts';
 import { postgresTransfer } from './transfer.ts';
 
@@ -77,12 +78,14 @@ export function connectPostgres(options: PostgresOptions): Promise<PostgresStore
     await checkEncoding(connection, warn);
     // What a reader cannot change does not concern it.
     await migrate(connection, SCHEMA, readsOnly ? () => {} : warn);
+    const check = new SchemaCheck(connection);
+    if (!readsOnly) await check.run();
     if (!readsOnly) await updateChanges(connection, warn);
     await checkOrder(connection, warn);
     const channel = await channelOf(connection, 'stream_ops');
     const logOn = (access: PostgresConnection): PostgresLog => ({
-      opStore: postgresOpStore(access, channel, options),
-      lifetime: postgresLifetime(access, options.clock),
+      opStore: postgresOpStore(access, channel, check, options),
+      lifetime: postgresLifetime(access, options.clock, check),
     });
     const log = logOn(connection);
     return {
@@ -104,11 +107,20 @@ export function connectPostgres(options: PostgresOptions): Promise<PostgresStore
 /**
  * An append is stored whole or not at all. A stream whose id cannot be stored is refused by writes and empty for reads.
  */
-function postgresOpStore(connection: PostgresConnection, channel: string, options: PostgresOptions): IndexedOpStore {
-  const joined = new JoinedAppends(connection, options.sleeper);
-  const events = new EventAppends(connection, options.clock);
+function postgresOpStore(
+  connection: PostgresConnection,
+  channel: string,
+  check: SchemaCheck,
+  options: PostgresOptions,
+): IndexedOpStore {
+  const checked = connection.withGuards({
+    needsPrimary: options.needsPrimary,
+    precondition: () => check.precondition(),
+  });
+  const joined = new JoinedAppends(checked, options.sleeper);
+  const events = new EventAppends(checked, options.clock);
   const notifier = new Notifier(connection, channel);
-  const lifetime = postgresLifetime(connection, options.clock);
+  const lifetime = postgresLifetime(connection, options.clock, check);
   const nowSecs = (): bigint => BigInt(Math.floor(options.clock.now() / 1000));
   return {
     refusal: refusalOf,
@@ -117,23 +129,28 @@ function postgresOpStore(connection: PostgresConnection, channel: string, option
       connection.assertOpen();
       if (ops.length === 0) return [];
       const appends = isEventBatch(ops) ? events : joined;
-      const outcomes = await appends.append(stream, ops).catch(async (thrown: unknown) => {
-        if (!needsLifetime(thrown)) throw thrown;
-        await lifetime.beginTimeline();
-        return appendWithLifetime(connection, stream, ops);
-      });
+      const outcomes = await check
+        .guard(() => appends.append(stream, ops))
+        .catch(async (thrown: unknown) => {
+          if (!needsLifetime(thrown)) throw thrown;
+          await lifetime.beginTimeline();
+          return check.guard(() => appendWithLifetime(checked, stream, ops));
+        });
       if (outcomes.some(({ kind }) => kind === 'stored')) notifier.notify(APPENDED + stream);
       return outcomes;
     },
     async appendIf(stream, ops, expected) {
       assertStorable(stream);
       connection.assertOpen();
-      const tried = await tryAppendIf(connection, stream, ops, expected).catch(async (thrown: unknown) => {
-        if (!needsLifetime(thrown)) throw thrown;
-        await lifetime.beginTimeline();
-        return null;
-      });
-      const outcome = tried ?? (await appendIf(connection, stream, ops, expected, (await lifetime.log()) !== null));
+      const tried = await check
+        .guard(() => tryAppendIf(checked, stream, ops, expected))
+        .catch(async (thrown: unknown) => {
+          if (!needsLifetime(thrown)) throw thrown;
+          await lifetime.beginTimeline();
+          return null;
+        });
+      const appendSlowly = async () => appendIf(checked, stream, ops, expected, (await lifetime.log()) !== null);
+      const outcome = tried ?? (await check.guard(appendSlowly));
       if (outcome.kind === 'appended') notifier.notify(APPENDED + stream);
       return outcome;
     },
@@ -154,7 +171,10 @@ function postgresOpStore(connection: PostgresConnection, channel: string, option
     position: () => position(connection),
     changes: (from, limit) => changes(connection, from, limit),
     watch: (onAppend) => watchAppends({ ...options, connection, channel }, onAppend),
-    ping: () => connection.ping('stream_ops', 'stream_id'),
+    async ping() {
+      await connection.ping('stream_ops', 'stream_id');
+      if (!options.readsOnly) await check.run();
+    },
     close: () => connection.close(),
   };
 }

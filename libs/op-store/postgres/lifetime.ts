@@ -4,6 +4,7 @@ import type { TransactionalLifetimeStore } from '../lifetime.ts';
 import { type Sql, sql, type SqlDatabase, SqlLifetimeStore } from '../sql-lifetime.ts';
 import { copyMark, RECOGNITION, unrecognised, updateRecognition } from './copies.ts';
 import { LOG_SCHEMA, SCHEMA } from './schema.ts';
+import type { SchemaCheck } from './schema-check.ts';
 import { isStorable } from './storable.ts';
 import { IN_STREAM, streamLock } from './streams.ts';
 
@@ -71,8 +72,14 @@ const OLDER_RUNS =
   'nothing is cut while a service of version 0.1.0 is connected to the database, because it would skip the cut ops: ' +
   'upgrade or stop it (pg_stat_activity has it under the application_name "tidemark")';
 
-export function postgresLifetime(connection: PostgresConnection, clock: Clock): TransactionalLifetimeStore {
-  const store = new SqlLifetimeStore(postgresDatabase(connection), clock);
+export function postgresLifetime(
+  connection: PostgresConnection,
+  clock: Clock,
+  check: SchemaCheck,
+): TransactionalLifetimeStore {
+  const database = postgresDatabase(connection);
+  // The mark is read before every timeline, and whenever a relay polls for a failover.
+  const store = new SqlLifetimeStore({ ...database, copyMark: () => check.run().then(database.copyMark) }, clock);
   return Object.assign(store, { unrecognised: () => unrecognised(connection) });
 }
 
