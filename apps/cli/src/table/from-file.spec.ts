@@ -67,9 +67,26 @@ test.each<[cells: string[], values: string]>([
   expect(await stored(cells)).toBe(values);
 });
 
+test.each<[cells: string[], values: string]>([
+  [['$1.50', '($2)', ''], '"$1.50" "($2)" null'],
+  [['1,50', '980', '1.250', ''], '"1,50" "980" "1.250" null'],
+  [['$1.50', 'Included', ''], '"$1.50" "Included" ""'],
+  [['1,50', '-', ''], '"1,50" "-" ""'],
+  [['USD', ''], '"USD" ""'],
+  [['171 234 567', ''], '"171 234 567" ""'],
+  [[''], '""'],
+])('an empty cell of a text column is null only among amounts: %j', async (cells, values) => {
+  expect(await stored(cells, ';')).toBe(values);
+});
+
 test('an export gives columns their proposed types', async () => {
-  const { schema } = await propose('a.csv', ['id,n,paid', 'a,1.5,true']);
-  expect(columnsOf({ schema: schema as object }, []).map(({ type }) => type)).toEqual(['text', 'decimal', 'boolean']);
+  const { schema } = await propose('a.csv', ['id,n,paid,fee', 'a,1.5,true,$1']);
+  expect(columnsOf({ schema: schema as object }, []).map(({ type }) => type)).toEqual([
+    'text',
+    'decimal',
+    'boolean',
+    'text',
+  ]);
 });
 
 test('where commas may be decimal, numbers are proposed only if they have one meaning', async () => {

@@ -10,8 +10,9 @@ import {
   parseField,
   writeJson,
 } from '@tidemark/wire';
-import { type DecimalNotation, NUMBERS, valueOf } from '../input/csv/cells.ts';
+import { type DecimalNotation, findDecimalMarks, NUMBERS, valueOf } from '../input/csv/cells.ts';
 import { bytesOf } from '../input/csv/rows.ts';
+import { splitMoney } from '../input/money.ts';
 
 /** Beyond this many different ids, repeats are no longer looked for. */
 const IDS_MAX = 100_000;
@@ -169,8 +170,8 @@ function spelled(name: string, value: JsonValue | undefined): string {
   return spellingOf([name, ...inner]);
 }
 
-/** `any` means that no type would be safe, and `empty` is a cell without a value. */
-type Kind = 'string' | 'number' | 'boolean' | 'object' | 'array' | 'null' | 'any' | 'empty';
+/** `any` means that no type would be safe, `empty` is a cell without a value, and `amount` is text such as $1.50. */
+type Kind = 'string' | 'number' | 'boolean' | 'object' | 'array' | 'null' | 'any' | 'empty' | 'amount';
 
 const PROPERTIES_MAX = 500;
 
@@ -232,13 +233,22 @@ const NO_AMOUNT = /^\+|e(?![+-]\d\d?$|-[0-3]\d\d$)|\d{16}/i;
 function kindOfCell(text: string, decimal: DecimalNotation): Kind {
   const cell = text.trim();
   const value = valueOf(bytesOf(text), NUMBERS, decimal);
+  if ('error' in value && isFormattedAmount(cell)) return 'amount';
   if ('error' in value) return /^[ \t]*(true|false)[ \t]*$/i.test(text) ? 'boolean' : 'string';
   if (value.json === 'null') return 'empty';
   return NO_AMOUNT.test(cell.replace(/[.,]\d*/, '')) ? 'string' : 'number';
 }
 
+function isFormattedAmount(cell: string): boolean {
+  const { currency, number } = splitMoney(cell);
+  return (currency !== null || /[.,]/.test(number)) && findDecimalMarks(number).length > 0;
+}
+
 function typesOfColumn(kinds: ReadonlySet<Kind>): readonly string[] {
-  const [only, other] = [...kinds].filter((kind) => kind !== 'empty');
+  const filled = [...kinds].filter((kind) => kind !== 'empty');
+  // A total counts null as a missing amount, but an empty text as an unreadable one.
+  if (kinds.has('amount') && filled.every((kind) => kind === 'amount' || kind === 'number')) return ['string', 'null'];
+  const [only, other] = filled;
   // A later file may have an empty cell where this one has none.
   return other === undefined && (only === 'number' || only === 'boolean') ? [only, 'null'] : ['string'];
 }
