@@ -46,6 +46,7 @@ test.each<DecimalNotation>(['plain', 'unsure', 'point', 'comma'])(
 
 test.each<[string[], DecimalNotation, RegExp]>([
   [['1,50'], 'plain', /^file: .*give --decimal comma$/],
+  [['$2,440.80'], 'plain', /^file: .*which has an unknown notation: give --decimal point$/],
   [['1,50'], 'point', /^file: .*give --decimal comma$/],
   [['1,250'], 'plain', /^file: .*may mean 1250: if so, give --decimal point, and otherwise --decimal comma$/],
   [['1.250'], 'unsure', /^file: .*may mean 1250: if so, give --decimal comma, /],

@@ -88,6 +88,7 @@ test('an unreadable time fails also after the first batch', async () => {
 
 test.each([
   ['ID,AT,KIND', { kind: 'call' }, /rename "AT" to "at".*\nnothing was stored/],
+  ['id,at\u200b,kind', { kind: 'call' }, /rename "at\\u\{200b\}" to "at"/],
   ['id,when,kind', { kind: 'call' }, /finds no time in "at".*\nnothing was stored/],
 ])('a file with the header %s is refused', async (header, where, why) => {
   const totals = { usage: { ...dailyBy('at').usage, where } };

@@ -99,7 +99,7 @@ test('a CSV row that would be misread fails with its line', async () => {
     '2 {"event_id":"a\\r\\nb","n":1.50}',
     like(/^4 ! "5" is in column 3/),
     '5 ! the row has 1 of 2 cells',
-    like(/^6 ! "1 000" in the column n is not a number/),
+    like(/^6 ! "1 000" in the column n has an unknown notation/),
     like(/^7 ! .* rounded id/),
     '8 {"event_id":"f","n":null}',
     like(/^9 ! .* row of sums/),
@@ -193,8 +193,8 @@ test.each<[string, How['decimal'], string | RegExp]>([
   ['0.250', undefined, '0.250'],
   ['NA', undefined, 'null'],
   ['1.250', undefined, /may mean 1250: if so, give --decimal comma, and otherwise --decimal point/],
-  ['12,50', undefined, /not a number such as -1234.5: give --decimal comma$/],
-  ['1.25', 'comma', /not a number such as -1234,5: give --decimal point$/],
+  ['12,50', undefined, /unknown notation: give --decimal comma$/],
+  ['1.25', 'comma', /unknown notation: give --decimal point$/],
   ['.', undefined, /not a number such as -1234.5$/],
   ['007', 'comma', /not a number/],
 ])('among semicolons the number %s with the decimal mark %s is %s', async (cell, decimal, value) => {
@@ -273,6 +273,32 @@ test.each([
 ])('the block %j above the header is a title', async (title) => {
   const entries = await csv([...title, 'a,b,c', '1,2,3'], { allowMissingIds: true });
   expect(entries).toEqual([`${title.length + 2} {"a":"1","b":"2","c":"3"}`]);
+});
+
+test.each([
+  [['Invoice,555,', 'Date,2026-04-30,', 'Currency,USD,', 'a,b,c,d', '1,2,3,4']],
+  [['Costs', '', 'Currency,USD,,', 'Note,,,', 'a,b,c,d', '1,2,3,4']],
+  [['Costs', 'Currency;EUR', 'Due;165,00', 'a;b;c;d', '1;2;3;4']],
+])('the labels directly above the header of %j are titles', async (rows) => {
+  expect(await csv(rows, { allowMissingIds: true })).toEqual([`${rows.length} {"a":"1","b":"2","c":"3","d":"4"}`]);
+});
+
+test.each([
+  [['name,tags', 'acme,a;b;c;d', 'globex,e;f;g;h']],
+  [['name,tags', 'acme,"x', 'a,b,c,d', 'e,f,g,h', 'i,j,k,l', 'y"']],
+  [['name,tags', 'acme,a,b,c', 'globex,d,e,f', 'initech,g']],
+  [['name,tags', 'acme,a,b', 'globex,d,e']],
+  [['name,kwh,,', 'acme,1,2,3', 'globex,4,5,6']],
+  [[',,kwh,cost', 'acme,gas,low,free', 'globex,gas,1,2']],
+])('the first row of %j is the header, and no label', async (rows) => {
+  const found = jest.fn();
+  await csv(rows, { allowMissingIds: true, found });
+  expect(found.mock.lastCall[0]).toBe(1);
+});
+
+test('the message about a missing column shows invisible characters', async () => {
+  expect(await csv(['event_id\u200b,n', 'a,1'])).toEqual([expect.stringContaining('event_id\\u{200b}, n')]);
+  expect(await csv(['event_id,n\u00a0', 'a,1'], { numbers: ['n'] })).toEqual([expect.stringContaining('n\\u{a0}')]);
 });
 
 test('a narrower part of the table is no title', async () => {

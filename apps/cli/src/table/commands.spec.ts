@@ -31,6 +31,12 @@ test.each([
   expect(readTable(place)).toEqual({});
 });
 
+test('the message about a missing field shows invisible characters', async () => {
+  writeTable(place, { schema: { properties: { '\ufeffdate': {}, 'unit price': {} } } });
+  expect((await table('total calls usage --by date')).stderr).toContain('use one of \\u{feff}date, unit price');
+  expect((await table('total calls usage --by date\u200b')).stderr).toContain('no field "date\\u{200b}"');
+});
+
 async function partition(): Promise<Printed> {
   const empty = json('{"head":0,"consumers":[],"next":null}');
   const relay = await listenPlainly({ host: '127.0.0.1', port: 0 }, async () => empty);

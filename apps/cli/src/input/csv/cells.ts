@@ -75,8 +75,8 @@ function describeAmbiguous(cell: string): string {
 function whyNoNumber(cell: string, decimal: DecimalNotation): string {
   if (isAmbiguous(cell.replace(',', '.'))) return describeAmbiguous(cell);
   const marks = findDecimalMarks(cell);
-  const cure = marks.length === 0 ? '' : `: give ${marks.map((mark) => `--decimal ${mark}`).join(', or ')}`;
-  return `is not a number such as ${decimal === 'comma' ? '-1234,5' : '-1234.5'}${cure}`;
+  if (marks.length === 0) return `is not a number such as ${decimal === 'comma' ? '-1234,5' : '-1234.5'}`;
+  return `has an unknown notation: give ${marks.map((mark) => `--decimal ${mark}`).join(', or ')}`;
 }
 
 function otherOf(cell: string, type: CellType): CellValue {
