@@ -91,7 +91,7 @@ test('--replace reports undated events, and warns if the files have fewer rows',
   site.write('last-day.csv', exportOf(3));
   await site.succeed('ingest american.csv --table american --allow-undated');
   const check = (file: string) => site.command(`ingest ${file} --table american --dates mdy --replace --dry-run`);
-  expect((await check('last-day.csv')).stderr).toMatch(/^warning: .* 3 events without a time.*from 3 to 1/);
+  expect((await check('last-day.csv')).stderr).toMatch(/^warning: .* 3 events without a time.*from 3 to 1/m);
   expect((await check('american.csv')).stderr).toMatch(/^note: .* 3 events without a time.*unchecked\ndry run/);
 });
 
