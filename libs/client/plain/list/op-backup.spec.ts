@@ -1,0 +1,66 @@
+import { ListWorld, noNetwork } from '../../testing/list-world.ts';
+import { clearLists } from '../index.ts';
+
+let world: ListWorld;
+let state: Record<string, string>;
+let records: Map<string, object>;
+
+// This IndexedDB is slower than a push: each transaction takes 200 ms.
+beforeEach(() => {
+  world = new ListWorld();
+  state = Object.create({ getItem() {} });
+  records = new Map();
+  const store = {
+    getAll: () => ({ result: [...records.values()] }),
+    put: (record: { key: string }) => records.set(record.key, record),
+    delete: (key: string) => records.delete(key),
+    clear: () => records.clear(),
+  };
+  const database = { close() {}, transaction: () => fireLater('complete', 200, { objectStore: () => store }) };
+  const indexedDB = { open: () => fireLater('success', 1, { result: database }) };
+  Object.assign(globalThis, { localStorage: state, indexedDB });
+});
+afterEach(() => world[Symbol.dispose]());
+
+function fireLater(event: string, ms: number, members: object) {
+  const target = Object.assign(new EventTarget(), members);
+  void world.time.sleep(ms).then(() => target.dispatchEvent(new Event(event)));
+  return target;
+}
+
+const opKeys = () => Object.keys(state).filter((key) => key.startsWith('tidemark.op:'));
+
+async function saveAndClose(send: typeof fetch) {
+  const list = world.open({ state, fetch: send });
+  await world.pass(1000);
+  list.set('a', 'title', 'Tea');
+  list.close();
+}
+
+async function signOut() {
+  const [outcome] = await Promise.all([clearLists({ state }), world.pass(1000)]);
+  return outcome;
+}
+
+test('an edit that arrives while the next list reads the backup leaves both stores', async () => {
+  await saveAndClose(world.fetch);
+  world.open({ state, stream: 'next' });
+  await world.pass(1000);
+  expect([world.log.length, opKeys(), records.size]).toEqual([1, [], 0]);
+  expect(await signOut()).toEqual({ kind: 'cleared' });
+});
+
+test('an edit that arrives while the sign-out reads the backup is not unsent', async () => {
+  await saveAndClose(world.fetch);
+  expect([await signOut(), world.log.length]).toEqual([{ kind: 'cleared' }, 1]);
+});
+
+test('an edit whose last push failed is unsent, also if only the backup has it', async () => {
+  const unsent = { kind: 'unsent', ops: [{ value: '"Tea"' }] };
+  await saveAndClose(noNetwork);
+  world.open({ state, stream: 'next' });
+  await world.pass(1000);
+  expect(await signOut()).toMatchObject(unsent);
+  for (const key of opKeys()) delete state[key];
+  expect(await signOut()).toMatchObject(unsent);
+});
