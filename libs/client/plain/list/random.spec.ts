@@ -73,6 +73,11 @@ class Run extends ListWorld {
     else list.set(id, type, number);
   }
 
+  /** Removes an offline copy, as an edit of another stream does in a full storage. */
+  evict(kind: string) {
+    this.stored[`tidemark.list:["todo","${kind}"]`] = '';
+  }
+
   step() {
     const view = this.pick(this.views);
     const edits = ['title', 'title', 'title', 'title', 'delete', 'refused'].map((type) => () => this.edit(view, type));
@@ -104,7 +109,7 @@ class Run extends ListWorld {
 }
 
 test.each(Array.from({ length: 20 }, (_, at) => at + 1))(
-  'no edit is lost or goes back, each refusal is reported, and all lists converge: seed %i',
+  'no edit is lost or goes back, each refusal is reported, and all lists converge and have a copy: seed %i',
   async (seed) => {
     using run = new Run(seed);
     for (const view of run.views) run.openView(view);
@@ -117,15 +122,19 @@ test.each(Array.from({ length: 20 }, (_, at) => at + 1))(
       view.tab.network = 'up';
       if (view.list === undefined) run.openView(view);
     }
-    await run.pass(40_000);
+    await run.pass(run.pick([50, 600, 3000, 10_000]));
+    run.evict(run.pick(KINDS));
+    await run.pass(60_000);
 
     expect(run.problems).toEqual([]);
     const refused = run.edits.filter(({ type }) => type === 'refused').map(({ number }) => number);
     expect(run.reported).toEqual(new Set(refused));
     expect(run.log).toHaveLength(run.edits.length - refused.length);
     for (const { list, kind } of run.views) {
-      expect(list?.getSnapshot()).toMatchObject({ connection: 'online', unsent: 0 });
+      expect(list?.getSnapshot()).toMatchObject({ connection: 'online', unsent: 0, errors: { storage: null } });
       expect(list?.getSnapshot().documents).toEqual(run.expectedDocuments(kind));
+      const reloaded = run.open({ kind, fetch: noNetwork }).getSnapshot();
+      expect([reloaded.isLoaded, reloaded.documents]).toEqual([true, run.expectedDocuments(kind)]);
     }
     expect(Object.keys(run.stored).filter((key) => /\.(op|pushed):/.test(key))).toEqual([]);
   },

@@ -1,10 +1,10 @@
-// Pages with many lists, a paste, a full storage, and a tab of the previous release, in Chromium over HTTP/1.1.
+// Pages with many lists, a paste, a full storage, and tabs of earlier releases, in Chromium over HTTP/1.1.
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
-import { LAST_RELEASE } from '@tidemark/tools-services';
+import { LAST_RELEASE, NINTH_RELEASE } from '@tidemark/tools-services';
 import { Application, type BrowserContext, type Page, sharedBrowser } from '../testing/application.ts';
 import { Deployment, untilPasses } from '../testing/deployment.ts';
 import { buildRelease, current } from '../testing/release.ts';
@@ -12,6 +12,7 @@ import { buildServices } from '../testing/service-process.ts';
 
 jest.setTimeout(300_000);
 
+const RELEASES = [NINTH_RELEASE, LAST_RELEASE] as const;
 const site = new Deployment(null, current);
 const withBrowser = sharedBrowser();
 const clients: Record<string, string> = {};
@@ -35,7 +36,7 @@ const gateway = createServer((incoming, response) => {
 beforeAll(async () => {
   application = await Application.create();
   clients.current = path.join(application.folder, 'node_modules/@tidemark/client');
-  clients.released = path.join(await buildRelease(LAST_RELEASE), 'client');
+  for (const release of RELEASES) clients[release] = path.join(await buildRelease(release), 'client');
   await buildServices();
   site.set({ TIDEMARK_DATA: site.path('data') });
   await site.start(['relay', 'fold-worker']);
@@ -125,20 +126,74 @@ deviceTest('the cache of a closed list gives way to offline edits, but not to on
   ]);
 });
 
-deviceTest('a tab shares the cache, the edits and the sign-out with one of the previous release', async (device) => {
-  const old = await openTab(device, '/released/plain.js');
-  await old.evaluate(`list = openList('mixed'); list.set('a', 'title', 'Tea')`);
-  await allFolded(old);
-  await old.evaluate(`isOffline = true; list.set('b', 'title', 'Milk')`);
-  const page = await openTab(device);
-  await page.evaluate(`isOffline = true; list = openList('mixed')`);
-  await becomes(page, 'idsOf(list)', 'a,b');
-  await page.evaluate(`list.set('c', 'title', 'Salt'); list.set('d', 'title', 'huge'); isOffline = false`);
-  await allFolded(page);
-  await becomes(page, '[idsOf(list), list.getSnapshot().refused.length]', ['a,b,c', 1]);
-  await becomes(old, 'list.getSnapshot().unsent', 0);
-  await old.evaluate('isOffline = false');
-  await becomes(old, 'idsOf(list)', 'a,b,c');
-  await old.evaluate('clearLists({ state: localStorage, discardUnsent: true })');
-  await becomes(page, '[list.getSnapshot().connection, Object.keys(localStorage)]', ['closed', ['tidemark.signOuts']]);
+deviceTest(
+  'typing offline until the storage is full keeps the offline copies, and every key arrives',
+  async (device) => {
+    const openBoth = `notes = openList('typed'); items = openList('untouched');`;
+    const page = await openTab(device);
+    await page.evaluate(`${openBoth}
+    for (const id of 'abcde') notes.set(id, 'text', 'x'.repeat(20_000));
+    for (let nth = 0; nth < 50; nth++) items.set('line' + nth, 'title', 'Tea');`);
+    await allFolded(page);
+    const typing = `isOffline = true; for (keys = 0; ; keys++) notes.set('a', 'text', 'x'.repeat(20_001 + keys))`;
+    await expect(page.evaluate(typing)).rejects.toThrow('quota');
+    const keys = Number(await page.evaluate('keys'));
+    const reloaded = await openTab(device);
+    await page.close();
+    await reloaded.evaluate(`isOffline = true; ${openBoth}`);
+    await becomes(reloaded, 'notes.getSnapshot().unsent', keys);
+    expect(await reloaded.evaluate('[idsOf(notes), items.getSnapshot().documents.size]')).toEqual(['a,b,c,d,e', 50]);
+    await reloaded.evaluate(`isOffline = false; elsewhere = openList('typed', {})`);
+    await becomes(reloaded, `elsewhere.getSnapshot().documents.get('a')?.text.length`, 20_000 + keys);
+  },
+);
+
+describe.each(RELEASES)('release %s', (release) => {
+  deviceTest('its offline copy opens, and its unsent edits arrive from both stores', async (device) => {
+    const stream = `stored-${release}`;
+    const old = await openTab(device, `/${release}/plain.js`);
+    await old.evaluate(`list = openList('${stream}'); list.set('a', 'title', 'Tea'); list.set('d', 'title', 'huge')`);
+    await allFolded(old);
+    await old.evaluate(
+      `isOffline = true; list.set('b', 'title', 'Milk'); list.set('c', 'title', 'Salt'); list.close()`,
+    );
+    // A refused sign-out reads IndexedDB, so it returns after the backup is written.
+    expect(await old.evaluate('clearLists({ state: localStorage })')).toMatchObject({ kind: 'unsent' });
+    const page = await openTab(device);
+    await old.close();
+    await page.evaluate(`
+    for (const [key, text] of Object.entries(localStorage)) if (text.includes('Salt')) delete localStorage[key];
+    isOffline = true;
+    list = openList('${stream}');`);
+    await becomes(page, '[idsOf(list), list.getSnapshot().unsent, list.getSnapshot().errors.storage]', [
+      'a,b,c',
+      2,
+      null,
+    ]);
+    // The ninth release stored no refusals.
+    expect(await page.evaluate('list.getSnapshot().refused.length')).toBe(release === NINTH_RELEASE ? 0 : 1);
+    await page.evaluate(`isOffline = false; elsewhere = openList('${stream}', {})`);
+    await becomes(page, 'idsOf(elsewhere)', 'a,b,c');
+  });
+
+  deviceTest('a tab shares the cache, the edits and the sign-out with one of that release', async (device) => {
+    const old = await openTab(device, `/${release}/plain.js`);
+    await old.evaluate(`list = openList('mixed-${release}'); list.set('a', 'title', 'Tea')`);
+    await allFolded(old);
+    await old.evaluate(`isOffline = true; list.set('b', 'title', 'Milk')`);
+    const page = await openTab(device);
+    await page.evaluate(`isOffline = true; list = openList('mixed-${release}')`);
+    await becomes(page, 'idsOf(list)', 'a,b');
+    await page.evaluate(`list.set('c', 'title', 'Salt'); list.set('d', 'title', 'huge'); isOffline = false`);
+    await allFolded(page);
+    await becomes(page, '[idsOf(list), list.getSnapshot().refused.length]', ['a,b,c', 1]);
+    await becomes(old, 'list.getSnapshot().unsent', 0);
+    await old.evaluate('isOffline = false');
+    await becomes(old, 'idsOf(list)', 'a,b,c');
+    await old.evaluate('clearLists({ state: localStorage, discardUnsent: true })');
+    await becomes(page, '[list.getSnapshot().connection, Object.keys(localStorage)]', [
+      'closed',
+      ['tidemark.signOuts'],
+    ]);
+  });
 });
