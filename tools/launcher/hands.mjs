@@ -21,6 +21,8 @@ export const hands = () => ({ say, complain, makeTables, stop: stopSignal() });
 /** As an operator does it: npm run tables. */
 function makeTables(endpoint) {
   const child = spawn(process.execPath, [script, 'tables', '--endpoint', endpoint], {
+    // The checkout's .env may name other tables, and credentials of AWS.
+    cwd: import.meta.dirname,
     env: isolated(process.env),
     stdio: ['ignore', 'ignore', 'inherit'],
   });

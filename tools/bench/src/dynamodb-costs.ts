@@ -33,7 +33,8 @@ const HOUR_MS = 3_600_000;
 const publishMode = readPublishMode('dynamodb-costs');
 const rows: Rows = {};
 const build = await thisBuild();
-const { dynamodb, stop } = await startServices({ dynamodb: true });
+// The tables have their default names, under which a developer's emulator may hold data.
+const { dynamodb, stop } = await startServices({ dynamodb: true, env: { ...process.env, DYNAMODB_ENDPOINT: '' } });
 if (dynamodb.kind === 'absent') throw new Error(dynamodb.reason);
 const proxy = await startFaultProxy(dynamodb.endpoint);
 const credentials = { accessKeyId: 'bench', secretAccessKey: 'bench' };

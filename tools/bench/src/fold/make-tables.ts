@@ -6,6 +6,7 @@ const script = path.resolve(import.meta.dirname, '../../../launcher/script.mjs')
 
 /** Makes the tables of every service, as `npm run tables` does; returns the settings that lead to them. */
 export async function makeTables(endpoint: string): Promise<Record<string, string>> {
-  await promisify(execFile)(process.execPath, [script, 'tables', '--endpoint', endpoint]);
+  // The checkout's .env may name other tables, and credentials of AWS.
+  await promisify(execFile)(process.execPath, [script, 'tables', '--endpoint', endpoint], { cwd: import.meta.dirname });
   return { DYNAMODB_ENDPOINT: endpoint };
 }

@@ -95,7 +95,10 @@ test('SEC-1: changes and tail go on with a new token when the old one expires', 
 test('SEC-1: a running relay follows tokens that several commands add at once, and one that is revoked', async () => {
   const command = path.join(root, 'tools/launcher/tidemark.mjs');
   const token = (...args: string[]) =>
-    promisify(execFile)(process.execPath, [command, 'token', ...args, '--json'], { env: { ...process.env, ...env } });
+    promisify(execFile)(process.execPath, [command, 'token', ...args, '--json'], {
+      cwd: folder,
+      env: { ...process.env, ...env },
+    });
   const added = await Promise.all(['a', 'b', 'c'].map((name) => token('add', '--name', name, '--streams', 's')));
   const tokens = added.map(({ stdout }) => (JSON.parse(stdout) as { token: string }).token);
   const statusOf = async (one: string) =>

@@ -1,8 +1,10 @@
 import { execFile } from 'node:child_process';
 import path from 'node:path';
+import { overridingEnvFile } from '../testing/env-file.ts';
 import { root } from '../testing/root.ts';
 
 const script = path.join(root, 'tools/launcher/script.mjs');
+const env = overridingEnvFile(process.env, root);
 
 interface Said {
   readonly failed: boolean;
@@ -12,7 +14,7 @@ interface Said {
 
 const run = (...args: string[]) =>
   new Promise<Said>((resolve) =>
-    execFile(process.execPath, [script, 'token', ...args], (error, stdout, stderr) =>
+    execFile(process.execPath, [script, 'token', ...args], { env }, (error, stdout, stderr) =>
       resolve({ failed: error !== null, stdout, stderr }),
     ),
   );

@@ -56,7 +56,11 @@ test('DDP-2, ING-2: two ingest services that share a table accept an event once,
     INGEST_QUEUE_BYTES: '100000000',
   };
   const script = path.join(root, 'tools/launcher/script.mjs');
-  const made = spawnSync(process.execPath, [script, 'tables'], { env: { ...process.env, ...env }, encoding: 'utf8' });
+  const made = spawnSync(process.execPath, [script, 'tables'], {
+    cwd: folder,
+    env: { ...process.env, ...env },
+    encoding: 'utf8',
+  });
   expect([made.status, made.stdout]).toEqual([0, expect.stringContaining('e2e_dedupe\n')]);
   env.DYNAMODB_ENDPOINT = await underPolicies(env.DYNAMODB_ENDPOINT);
   const [one, other] = [await start(env), await start(env)];

@@ -143,6 +143,7 @@ fault('something is queued that is no event', ['TidemarkDeadLetters'], {
   end: () =>
     promisify(execFile)('npm', ['run', 'dlq', '--', 'drop', '1', '--relay', services.embedded.site.urls.relay], {
       cwd: root,
+      env: overridingEnvFile(process.env, root),
     }),
 });
 

@@ -331,6 +331,7 @@ dynamodbTest('OPS-2: tables that the script makes are tables that a relay starts
   const script = path.join(root, 'tools/launcher/script.mjs');
   const make = () =>
     promisify(execFile)(process.execPath, [script, 'tables', '--endpoint', endpoint], {
+      cwd: folder,
       env: { ...process.env, ...names },
     });
   expect((await make()).stdout.split('\n')).toEqual(expect.arrayContaining(Object.values(names)));

@@ -122,9 +122,7 @@ export class MonitoredServices {
     await run(
       process.execPath,
       [path.join(root, 'tools/launcher/script.mjs'), 'tables', '--endpoint', proxy.endpoint],
-      {
-        env: { ...process.env, ...tables },
-      },
+      { cwd: aws.folder, env: { ...process.env, ...tables } },
     );
     const onDynamodb = {
       ...tables,

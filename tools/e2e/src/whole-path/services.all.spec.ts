@@ -52,6 +52,7 @@ const serviceLinks = (name: string) => ({
 /** What `npm run token` says: a token and its entry. */
 function makeToken(...args: string[]): { token: string; entry: object } {
   const said = execFileSync(process.execPath, [path.join(root, 'tools/launcher/script.mjs'), 'token', ...args], {
+    cwd: folder,
     encoding: 'utf8',
   });
   const [, token = '', entry = ''] = /^token, shown only once: (\S+)\n[^{]*([\s\S]*)$/.exec(said) ?? [];
