@@ -32,14 +32,15 @@ export class IdleProcess {
   }
 
   /**
-   * Builds and starts a relay without intake. It has Node's default options and inherits the environment, which may
-   * hold the credentials of its store.
+   * Builds and starts a relay without intake. It has Node's default options and inherits the credentials of AWS.
+   * It gets no setting of the shell, even if the benchmark runs without the launcher.
    */
   static async relay(more: NodeJS.ProcessEnv): Promise<IdleProcess> {
     const { bundle } = await import(path.join(root, 'tools/launcher/bundle.mjs'));
     await (relayBuilt ??= bundle('apps/relay') as Promise<unknown>);
     const entry = path.join(root, 'dist/apps/relay/main.js');
-    return IdleProcess.#start([entry], process.env, { RELAY_INTAKE: 'off', ...more });
+    const { isolated } = await import(path.join(root, 'tools/launcher/isolated.mjs'));
+    return IdleProcess.#start([entry], isolated(process.env, { keepsAws: true }), { RELAY_INTAKE: 'off', ...more });
   }
 
   static async #start(args: string[], inherited: NodeJS.ProcessEnv, more: NodeJS.ProcessEnv): Promise<IdleProcess> {
