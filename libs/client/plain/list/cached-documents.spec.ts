@@ -94,6 +94,25 @@ test.each([
   expect(hasCopy('other')).toBe(false);
 });
 
+test.each([
+  ['replaced', Infinity, null, ['a', 'b']],
+  ['removed', 3000, expect.stringContaining('free some storage'), []],
+])('an older copy that a slower tab has stored is %s', async (_, quota, error, ids) => {
+  const key = 'tidemark.list:["todo","item"]';
+  const list = world.open();
+  list.set('a', 'text', 'Tea');
+  await world.pass(1000);
+  const older = world.stored[key]!;
+  world.quota = 3000;
+  world.open({ state: {} }).set('b', 'text', text(5000));
+  await world.pass(1000);
+  world.stored[key] = older;
+  world.quota = quota;
+  await world.pass(30_000);
+  const { documents } = world.open({ fetch: noNetwork }).getSnapshot();
+  expect([errorOf(list), [...documents.keys()]]).toEqual([error, ids]);
+});
+
 test('small copies stay when unsent edits fill the storage, but give way to pushed edits', async () => {
   openUnchanged('other', 2000);
   const notes = await openNotes(2000);
