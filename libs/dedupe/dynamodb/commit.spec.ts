@@ -50,11 +50,11 @@ describe('a commit', () => {
     expect(table.sent).toHaveLength(8);
   });
 
-  test('DDP-6: gives up on a silent table within 11 seconds', async () => {
+  test('DDP-6: gives up on a silent table within 13 seconds', async () => {
     const table = new ScriptedTable(() => new Promise(() => {}));
     const store = await table.open();
     const fault = store.commit(claims(1), 0).catch((thrown: unknown) => thrown);
-    for (let ms = 0; ms < 11_000; ms += 50) {
+    for (let ms = 0; ms < 13_000; ms += 50) {
       await new Promise(setImmediate);
       table.time.advance(50);
     }

@@ -66,24 +66,28 @@ export interface DynamodbDedupeParts {
   readonly random: Random;
   readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly metrics: DynamodbDedupeMetrics;
-  /** The time limit of a call's first attempt, and the lowest of its retries. The default is 250. */
-  readonly timeoutMs?: number;
+  /** The time limit of a call's first attempt, and the lowest of its retries. The default is 1000. */
+  readonly timeoutMs?: number | undefined;
   /** The maximum number of attempts of one call. The default is 3. */
   readonly attemptsMax?: number;
   /** Puts in flight, of all reserves together; as many commits and releases run beside them. Default 64. */
   readonly reserveConcurrency?: number;
 }
 
-const TIMEOUT_MS = 250;
+/** A timeout closes its connection. With a lower limit and little CPU, the new TLS handshakes make more calls late. */
+const TIMEOUT_MS = 1000;
 const ATTEMPTS_MAX = 3;
 const RESERVE_CONCURRENCY = 64;
 /** The probe's first calls open connections and fetch credentials. */
 const PROBE_TIMEOUT_FACTOR = 5;
+/** The probe's time limit if none is given. A longer one would delay the start while the table is silent. */
+const PROBE_TIMEOUT_MS = 1250;
 
 /** The store on any client. Fails with `misconfigured` when the table cannot be used. */
 export async function dynamodbDeduplicator(parts: DynamodbDedupeParts): Promise<MovableDeduplicator> {
   const { timeoutMs = TIMEOUT_MS, attemptsMax = ATTEMPTS_MAX, reserveConcurrency = RESERVE_CONCURRENCY } = parts;
-  const probeCalls = new TableCalls({ ...parts, timeoutMs: PROBE_TIMEOUT_FACTOR * timeoutMs, attemptsMax });
+  const probeTimeoutMs = parts.timeoutMs === undefined ? PROBE_TIMEOUT_MS : PROBE_TIMEOUT_FACTOR * timeoutMs;
+  const probeCalls = new TableCalls({ ...parts, timeoutMs: probeTimeoutMs, attemptsMax });
   const probe = await TableProbe.start({ ...parts, calls: probeCalls });
   return new DynamodbDeduplicator(probe, {
     ...parts,

@@ -86,7 +86,7 @@ dynamodbTest('DDP-5: a TTL that is off, or on another attribute, is only a warni
   expect(await warningsOf(other)).toBe(1);
 });
 
-dynamodbTest('DDP-6: the first look has ten times the time of a call', async ({ endpoint }) => {
+dynamodbTest('DDP-6: the first look has more time than a call', async ({ endpoint }) => {
   const table = await SpecTable.make(endpoint);
   const asked: number[] = [];
   const sleeper = {
@@ -100,7 +100,7 @@ dynamodbTest('DDP-6: the first look has ten times the time of a call', async ({ 
   expect(new Set(asked)).toEqual(new Set([5 * 250]));
   asked.splice(0);
   await store.ping();
-  expect(asked).toEqual([250]);
+  expect(asked).toEqual([1000]);
 });
 
 dynamodbTest(

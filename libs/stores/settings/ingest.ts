@@ -18,9 +18,16 @@ export const ingestStoreSettings = {
     .default(STORE_DEFAULTS.INGEST_DEDUPE)
     .describe('the dedupe store; `embedded` (in TIDEMARK_DATA) serves one process, the others any number'),
   INGEST_DEDUPE_TABLE: tableName.default('tidemark_dedupe').describe('DynamoDB table of ids'),
-  INGEST_DEDUPE_TIMEOUT_MS: integer({ min: 10, max: 60_000, default: 250 }).describe(
-    'timeout per DynamoDB attempt, in milliseconds; the second waits at least 1 second, and the third and last at least 4',
-  ),
+  // The adapter has the default, because only a given value changes the timeout of its probe.
+  INGEST_DEDUPE_TIMEOUT_MS: z.coerce
+    .number()
+    .int()
+    .min(10)
+    .max(60_000)
+    .optional()
+    .describe(
+      'timeout per DynamoDB attempt, in milliseconds; the second waits at least 1 second, and the third and last at least 4; unset: 1000',
+    ),
   INGEST_DEDUPE_CONCURRENCY: integer({ min: 1, max: 10_000, default: 64 }).describe(
     'maximum concurrent DynamoDB calls claiming ids',
   ),
