@@ -1,5 +1,4 @@
 import fs, { type BigIntStats } from 'node:fs';
-import { promisify } from 'node:util';
 
 /** ext4, XFS, Btrfs, ZFS, tmpfs and overlayfs on Linux. Others, such as NFS, may serve `stat` from a cache. */
 const LOCAL_TYPES = [0xef53, 0x58465342, 0x9123683e, 0x2fc12fc1, 0x01021994, 0x794c7630];
@@ -8,11 +7,8 @@ const CTIME_RESOLUTION_MS = 2000;
 
 export type Stat = (path: string) => Promise<BigIntStats>;
 
-/** It is cheaper than that of `fs/promises`, which allocates a buffer for each call. */
-const stat = promisify(fs.stat);
-
 /** Inode numbers have 64 bits, and overlayfs uses the highest of them. */
-export const statExactly: Stat = (path) => stat(path, { bigint: true });
+export const statExactly: Stat = (path) => fs.promises.stat(path, { bigint: true });
 
 /** Returns the device of a folder, or null unless `stat` is known to show every change on it at once. */
 export async function localDevice(folder: string): Promise<bigint | null> {
@@ -50,13 +46,19 @@ export class FileStamps {
     return stats;
   };
 
-  /** Returns false if a recorded path may have changed. Never rejects. */
-  async areCurrent(): Promise<boolean> {
+  /**
+   * Returns false if a recorded path may have changed. It is synchronous, because on a local file system a call through
+   * the thread pool costs several times as much as `stat` itself.
+   */
+  areCurrent(): boolean {
     if (!this.#areReliable) return false;
-    for (const [path, { ino, ctimeNs }] of this.#stamps) {
-      const now = await statExactly(path).catch(() => null);
-      if (now?.dev !== this.#device || now.ino !== ino || now.ctimeNs !== ctimeNs) return false;
+    try {
+      return [...this.#stamps].every(([path, { ino, ctimeNs }]) => {
+        const now = fs.statSync(path, { bigint: true });
+        return now.dev === this.#device && now.ino === ino && now.ctimeNs === ctimeNs;
+      });
+    } catch {
+      return false;
     }
-    return true;
   }
 }

@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { ManualTime, until } from '@tidemark/kernel/testing';
+import { ManualTime, SeededRandom, until } from '@tidemark/kernel/testing';
 import { FileStamps, statExactly } from './file-stamps.ts';
 import { secretEntry } from './secrets.ts';
 import { type SettingsFolder, settingsFolder } from './settings-folder.ts';
@@ -39,7 +39,8 @@ async function open({ ageMs = 3_600_000, type = EXT4 } = {}) {
     return changedAtMs('after') > changedAtMs('before');
   });
   const time = new ManualTime(Math.floor(changedAtMs(JOBS)) + ageMs);
-  const folder = settingsFolder(at('tables'), at('secrets'), time);
+  const runtime = { clock: time, sleeper: time, random: new SeededRandom(1) };
+  const folder = settingsFolder(at('tables'), at('secrets'), runtime);
   return { folder, time, first: await read(folder) };
 }
 
@@ -122,7 +123,7 @@ test('a file on another device than the folder never counts as unchanged', async
   const { dev } = await statExactly(at(JOBS));
   const stamps = new FileStamps(dev + 1n, Infinity);
   await stamps.stat(at(JOBS));
-  expect(await stamps.areCurrent()).toBe(false);
+  expect(stamps.areCurrent()).toBe(false);
 });
 
 test('a skipped tenant stays watched, and after a reported change every file is read again', async () => {

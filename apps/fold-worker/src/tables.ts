@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import path from 'node:path';
-import type { Clock } from '@tidemark/kernel';
+import type { Runtime } from '@tidemark/kernel';
 import { type Logger, type TablesFolder, SettingsProblem, createLog } from '@tidemark/service-kit';
 import { type TablesReport, WITHOUT_FOLDER, tablesReport } from '@tidemark/tables';
 import { FolderTables, type SettingsFolder, settingsFolder } from '@tidemark/tables/files';
@@ -8,8 +8,8 @@ import { FolderTables, type SettingsFolder, settingsFolder } from '@tidemark/tab
 const NO_FOLDER: SettingsFolder = { read: async () => new Map(), watch: () => ({ close: () => {} }) };
 
 /** Reads the rules of the tables. Without a folder there are none. */
-export async function openTables(place: TablesFolder | null, log: Logger, clock?: Clock): Promise<FolderTables> {
-  const tables = new FolderTables(place === null ? NO_FOLDER : settingsFolder(place.folder, null, clock), log);
+export async function openTables(place: TablesFolder | null, log: Logger, runtime?: Runtime): Promise<FolderTables> {
+  const tables = new FolderTables(place === null ? NO_FOLDER : settingsFolder(place.folder, null, runtime), log);
   if (place === null) return tables;
   // Deployments may give the older name to every service, and the folder only to ingest.
   if (place.setting === 'INGEST_SETTINGS_DIR') return tables.look().then(() => tables);
