@@ -25,12 +25,12 @@ export const PACKED_ID_TABLES = [
 /** An op id of 32 hex digits is stored as 16 bytes, and any other as text, which sorts before them. */
 const keyOf = (id: string): string =>
   `iif(length(${id}) = 32 AND lower(hex(unhex(${id}))) = ${id}, unhex(${id}), ${id})`;
-const NUMBER = '(SELECT number FROM packed_streams WHERE stream_id = @stream)';
+const NUMBER = '(SELECT number FROM packed_streams WHERE stream_id = +@stream)';
 /** Ops leave a stream from its start, so the database has none up to this seq, and all packed ones above it. */
 const REMOVED = `
-  coalesce((SELECT seq - pack_ops - 1 FROM stream_rows WHERE stream_id = @stream ORDER BY seq LIMIT 1), ${I64_MAX})`;
+  coalesce((SELECT seq - pack_ops - 1 FROM stream_rows WHERE stream_id = +@stream ORDER BY seq LIMIT 1), ${I64_MAX})`;
 /** The id of an erased op stops counting in the transaction that removes the op. It is deleted afterwards. */
-const COUNTS = `seq > min(${REMOVED}, coalesce((SELECT head FROM stream_erasures WHERE stream_id = @stream), 0))`;
+const COUNTS = `seq > min(${REMOVED}, coalesce((SELECT head FROM stream_erasures WHERE stream_id = +@stream), 0))`;
 
 const inAllLevels = (select: (table: string) => string): string => LEVELS.map(select).join(' UNION ALL ');
 

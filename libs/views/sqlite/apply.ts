@@ -85,7 +85,7 @@ const IS_SETTLED = `SELECT 1 FROM marks WHERE stream = @stream AND epoch = @epoc
 
 const FORGET = `
   DELETE FROM cells
-  WHERE stream = ? AND epoch = ? AND kind = ? AND id = ? AND field = ? AND value IS NULL AND lamport > 0
+  WHERE stream = +? AND epoch = +? AND kind = +? AND id = +? AND field = +? AND value IS NULL AND lamport > 0
     AND EXISTS (
       SELECT 1 FROM marks
       WHERE marks.stream = cells.stream AND marks.epoch = cells.epoch

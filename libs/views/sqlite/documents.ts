@@ -1,15 +1,17 @@
 import type { Handle } from '@tidemark/driver/sqlite';
+import { LruMap } from '@tidemark/kernel';
+import type { Statement } from 'better-sqlite3';
 import { COUNTED_MAX, FOUND_MAX, type Lookup, lookupsOf, narrowest, needCounting, rangesOf } from '../lookups.ts';
 import { DELETION, DOCUMENTS_PAGE_BYTES_MAX, type Where } from '../port.ts';
 import { type CellRow, HIDDEN_BYTES_MAX, PageReader, partOfRows, wholeDocument } from '../reading.ts';
-import { UNSURE, cellsOf, indexNames, keyOf, keysOf } from './indexes.ts';
+import { INDEX_NAMES, UNSURE, cellsOf, keyOf, keysOf } from './indexes.ts';
 import type { Sync } from './sync.ts';
 
 /** The statement itself looks up the epoch, so a switch of epochs happens before or after the whole result. */
-const EPOCH = `(SELECT epoch FROM marks WHERE stream = @stream AND role = 'shown')`;
+const EPOCH = `(SELECT epoch FROM marks WHERE stream = +@stream AND role = 'shown')`;
 const SHOWN = `
   SELECT id, field, member, shape, rank, lamport, site, seq, value FROM cells
-  WHERE stream = @stream AND epoch = ${EPOCH} AND kind = @kind AND value IS NOT NULL`;
+  WHERE stream = +@stream AND epoch = ${EPOCH} AND kind = +@kind AND value IS NOT NULL`;
 
 /** False for the deletion of a document, and for what it hides. */
 const UNDELETED = `NOT EXISTS (
@@ -19,7 +21,13 @@ const UNDELETED = `NOT EXISTS (
     AND (deletion.lamport, deletion.site, -deletion.seq) >= (cells.lamport, cells.site, -cells.seq))`;
 
 const OF_PAGE = `${SHOWN} AND (octet_length(value) <= ${HIDDEN_BYTES_MAX} OR ${UNDELETED})`;
-const OF_PART = `${SHOWN} AND id = @id AND ${UNDELETED}`;
+const OF_PART = `${SHOWN} AND id = +@id AND ${UNDELETED}`;
+
+/** The statements of look-ups depend on the index and the kind of condition. At most this many stay prepared. */
+const LOOKUP_STATEMENTS_MAX = 256;
+
+/** Returns a statement that yields its first column. */
+type PrepareLookup = (text: string) => Statement;
 
 export function prepareDocuments(
   handle: Handle,
@@ -27,11 +35,13 @@ export function prepareDocuments(
 ): Sync<'document' | 'documentPart' | 'documents'> {
   const inOrder = (cells: string) =>
     handle.prepare<[object], CellRow>(`${cells} ORDER BY id, field, member`).safeIntegers();
-  const one = inOrder(`${OF_PAGE} AND id = @id`);
+  const one = inOrder(`${OF_PAGE} AND id = +@id`);
   const first = inOrder(OF_PAGE);
-  const above = inOrder(`${OF_PAGE} AND id > @after`);
+  const above = inOrder(`${OF_PAGE} AND id > +@after`);
   const firstPart = inOrder(OF_PART);
   const laterPart = inOrder(`${OF_PART} AND (field, member) > (@field, @member)`);
+  const lookupStatements = new LruMap<string, Statement>(LOOKUP_STATEMENTS_MAX);
+  const prepareLookup: PrepareLookup = (text) => lookupStatements.getOrInsert(text, () => handle.prepare(text).pluck());
 
   const documentPart: Sync<'documentPart'>['documentPart'] = (stream, kind, id, after, bytesMax) => {
     // The driver replaces a lone surrogate, and would find another document.
@@ -50,8 +60,8 @@ export function prepareDocuments(
   /** The next documents that an index finds; the reader decides which of them are meant. */
   const readFound = (stream: string, lookup: Lookup, after: string | null, reader: PageReader) => {
     for (let from = after; ;) {
-      const find = handle.prepare<[object], string>(idsOf(lookup, from !== null)).pluck();
-      const ids = find.all({ stream, after: from, ...boundsOf(lookup) });
+      const find = prepareLookup(idsOf(lookup, from !== null));
+      const ids = find.all({ stream, after: from, ...boundsOf(lookup) }) as string[];
       for (const id of ids)
         for (const row of one.iterate({ stream, kind: lookup.index.kind, id }))
           if (!reader.take(row)) return reader.page(false);
@@ -63,7 +73,7 @@ export function prepareDocuments(
   // The reads share one transaction, so that all statements see the same indexes and documents.
   const readMeeting = handle.transaction(
     (stream: string, kind: string, after: string | null, where: Where, reader: PageReader) => {
-      const lookup = bestLookup(handle, stream, lookupsOf(kind, where));
+      const lookup = bestLookup(prepareLookup, stream, lookupsOf(kind, where));
       return lookup ? readFound(stream, lookup, after, reader) : readAll(stream, kind, after, reader);
     },
   );
@@ -83,20 +93,20 @@ export function prepareDocuments(
 }
 
 /** Returns undefined if no index helps. */
-function bestLookup(handle: Handle, stream: string, possible: readonly Lookup[]): Lookup | undefined {
-  const names = indexNames(handle);
+function bestLookup(prepare: PrepareLookup, stream: string, possible: readonly Lookup[]): Lookup | undefined {
+  const names = prepare(INDEX_NAMES).all();
   const lookups = possible.filter(({ name }) => names.includes(name));
   if (!needCounting(lookups)) return lookups[0];
   const counts = lookups.map((lookup) => {
     const cells = cellsFound(lookup).map((found) => `SELECT 1 ${found}`);
-    const count = handle.prepare(`SELECT count(*) FROM (${cells.join(' UNION ALL ')} LIMIT ${COUNTED_MAX})`);
-    return Number(count.pluck().get({ stream, ...boundsOf(lookup) }));
+    const count = prepare(`SELECT count(*) FROM (${cells.join(' UNION ALL ')} LIMIT ${COUNTED_MAX})`);
+    return Number(count.get({ stream, ...boundsOf(lookup) }));
   });
   return narrowest(lookups, counts);
 }
 
 function idsOf(lookup: Lookup, isAbove: boolean): string {
-  const next = `${isAbove ? 'AND id > @after' : ''} ORDER BY id LIMIT ${FOUND_MAX}`;
+  const next = `${isAbove ? 'AND id > +@after' : ''} ORDER BY id LIMIT ${FOUND_MAX}`;
   const parts = cellsFound(lookup).map((found) => `SELECT id FROM (SELECT DISTINCT id ${found} ${next})`);
   return `${parts.join(' UNION ')} ORDER BY id LIMIT ${FOUND_MAX}`;
 }
@@ -104,9 +114,9 @@ function idsOf(lookup: Lookup, isAbove: boolean): string {
 /** FROM and WHERE of the cells that have a key of the look-up, and of the unsure ones. */
 function cellsFound(lookup: Lookup): string[] {
   const { index, name } = lookup;
-  const cells = `FROM cells INDEXED BY ${name} WHERE stream = @stream AND epoch = ${EPOCH} AND ${cellsOf(index)}`;
+  const cells = `FROM cells INDEXED BY ${name} WHERE stream = +@stream AND epoch = ${EPOCH} AND ${cellsOf(index)}`;
   const keys = rangesOf(lookup).map(keysOf);
-  const tests = keys.map(({ low, high }, n) => (low === high ? `= @low${n}` : `BETWEEN @low${n} AND @high${n}`));
+  const tests = keys.map(({ low, high }, n) => (low === high ? `= +@low${n}` : `BETWEEN +@low${n} AND +@high${n}`));
   return [...tests, `= ${UNSURE}`].map((test) => `${cells} AND ${keyOf(index)} ${test}`);
 }
 

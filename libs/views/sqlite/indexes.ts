@@ -14,7 +14,7 @@ export const UNSURE = `x''`;
  */
 export function setIndexes(handle: Handle, indexes: readonly FieldIndex[]): void {
   const wanted = byName(indexes);
-  const known = indexNames(handle);
+  const known = handle.prepare<[], string>(INDEX_NAMES).pluck().all();
   for (const name of known) if (!wanted.has(name)) handle.exec(`DROP INDEX IF EXISTS ${name}`);
   for (const [name, index] of wanted) {
     if (known.includes(name)) continue;
@@ -23,9 +23,7 @@ export function setIndexes(handle: Handle, indexes: readonly FieldIndex[]): void
   }
 }
 
-const NAMES = `SELECT name FROM sqlite_schema WHERE name GLOB '${INDEX_PREFIX}*' OR name GLOB 'cells_by_*'`;
-
-export const indexNames = (handle: Handle): string[] => handle.prepare<[], string>(NAMES).pluck().all();
+export const INDEX_NAMES = `SELECT name FROM sqlite_schema WHERE name GLOB '${INDEX_PREFIX}*' OR name GLOB 'cells_by_*'`;
 
 /**
  * The cells of an index: those of the field, and the records. The index and a query must say it word for word alike.

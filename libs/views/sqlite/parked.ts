@@ -8,7 +8,7 @@ export function prepareParked(handle: Handle): Sync<'park' | 'parked' | 'parkedC
   const remove = handle.prepare('DELETE FROM parked WHERE stream = ? AND epoch = ? AND seq = ?');
   const above = handle
     .prepare<unknown[], ParkedRow>(
-      'SELECT seq, op FROM parked WHERE stream = ? AND epoch = ? AND seq > ? ORDER BY seq LIMIT ?',
+      'SELECT seq, op FROM parked WHERE stream = +? AND epoch = +? AND seq > +? ORDER BY seq LIMIT +?',
     )
     .safeIntegers();
   const count = handle
