@@ -1,4 +1,4 @@
-import { serverTests, snapshotOf, startedHere } from '@tidemark/tools-services/testing';
+import { serverTests, snapshotOf } from '@tidemark/tools-services/testing';
 import { DiscardPolicy } from 'nats';
 import type { Broker, QueueContinuity } from '../port.ts';
 import { LONG_MS, SpecBroker, TENANT, drain, operatorOf, publish, textsOf } from '../testing/jetstream/broker.ts';
@@ -88,7 +88,6 @@ natsTest('BRK-10: a consumer without a leader leaves out only its own queue', as
 });
 
 natsTest('BRK-10: trims, a recreated consumer, resizes and restarts of the server are no loss', async (nats) => {
-  if (!startedHere('a restart', nats)) return;
   spec = new SpecBroker(nats.endpoint);
   const { broker, worker } = await spec.start();
   const earlier = [await continuity(broker)];
@@ -119,7 +118,6 @@ natsTest('BRK-10: trims, a recreated consumer, resizes and restarts of the serve
 
 for (const count of [0, 5])
   natsTest(`BRK-10: an older disk is one loss, after ${count} new messages`, async (nats) => {
-    if (!startedHere('an older disk', nats)) return;
     spec = new SpecBroker(nats.endpoint);
     const { broker } = await spec.start();
     const { identity } = await continuity(broker);
@@ -133,7 +131,6 @@ for (const count of [0, 5])
 natsTest(
   'BRK-9: acks from before an older disk neither settle nor remove new messages with their numbers',
   async (nats) => {
-    if (!startedHere('an older disk', nats)) return;
     spec = new SpecBroker(nats.endpoint);
     const { broker, worker } = await spec.start();
     const goBack = await snapshotOf(nats.server, 'jetstream');
@@ -152,7 +149,6 @@ natsTest(
 natsTest(
   'BRK-10: new messages behind a consumer that is ahead are delivered, or count as a further loss',
   async (nats) => {
-    if (!startedHere('an older disk', nats)) return;
     spec = new SpecBroker(nats.endpoint);
     const { broker, worker } = await spec.start();
     await publishAll(broker, 'a');
