@@ -366,6 +366,18 @@ describe('verify', () => {
     expect(await wrong()).toEqual([]);
   });
 
+  it('LIF-17: compares a total that is ahead of the watermark with the log up to its own last op', async () => {
+    await ride(rig, S, 1, 2).then(() => rest(workerWith()));
+    const dying = replacing(rig.views, { saveMark: () => Promise.reject(new Fault('unavailable', 'killed')) });
+    await ride(rig, S, 3, 4).then(() => workerWith({ views: dying }).tick());
+    await ride(rig, S, 5);
+    expect(await wrong()).toEqual([]);
+    const rows = rig.viewsStore.rows.get(JSON.stringify([S, 1, KIND]))!;
+    const { members } = rows.get('Bo')!.get('body')!;
+    members.set('', { ...members.get('')!, value: bodyOfRides([2, 3, 4]) });
+    expect(await wrong()).toMatchObject([{ name: '["per_customer","Bo"]' }]);
+  });
+
   it.each(['short', 'missing'])('LIF-17: finds a %s total whose next op is not folded yet', async (damage) => {
     await ride(rig, S, 1, 2).then(() => rest(workerWith()));
     const rows = rig.viewsStore.rows.get(JSON.stringify([S, 1, KIND]))!;
