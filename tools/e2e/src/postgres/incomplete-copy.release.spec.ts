@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { until } from '@tidemark/kernel/testing';
 import { NINTH_RELEASE, run } from '@tidemark/tools-services';
-import { standbyTests } from '@tidemark/tools-services/testing';
+import { promote, standbyTests } from '@tidemark/tools-services/testing';
 import { query } from '../testing/postgres-address.ts';
 import { buildRelease, current } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
@@ -39,6 +39,7 @@ standbyTest('a restore and a relay name what the log lacks, and work once it is 
   for (const [damage, cause] of [
     ['DROP TRIGGER check_lifetime ON stream_ops', 'check_lifetime'],
     ['DROP TRIGGER note_changed_streams ON stream_ops', 'note_changed_streams'],
+    ['DROP FUNCTION check_lifetime CASCADE', 'check_lifetime'],
     ['DROP INDEX stream_ops_key', '(stream_id, seq)'],
     ['DROP INDEX stream_ops_op_id', '(stream_id, op_id)'],
     ['ALTER TABLE stream_ops DISABLE TRIGGER check_lifetime', 'check_lifetime'],
@@ -81,6 +82,8 @@ standbyTest('the manual repairs the uncounted and doubled ops that an earlier re
   await site.get('relay', '/v1/intake?wait=10');
   await site.stop();
 
+  // A load that is started twice copies each row twice.
+  await query(site.primary, 'INSERT INTO stream_ops TABLE stream_ops');
   site.build = current;
   await repairByManual(site.primary, intact.primary);
   await site.tidemark('restore', '--in-place');
@@ -88,6 +91,24 @@ standbyTest('the manual repairs the uncounted and doubled ops that an earlier re
   await site.tidemark('fold', 'rebuild', '--all');
   await expectExactInvoice(site, 2);
   await site.tidemark('log', 'verify', '--views');
+});
+
+standbyTest("the manual's repair also marks the repeat of an op that retention has cut", async (...servers) => {
+  await using site = await StandbySite.create(...servers);
+  await site.start();
+  await site.send(20);
+  await site.untilCounted();
+  await site.stop();
+  const { rows } = await query(site.primary, 'SELECT stream_id, seq, op_id FROM stream_ops ORDER BY seq DESC LIMIT 1');
+  const [{ stream_id, seq, op_id }] = rows;
+  await query(
+    site.primary,
+    `INSERT INTO stream_lifetimes (stream_id) VALUES ('${stream_id}') ON CONFLICT DO NOTHING`,
+    `INSERT INTO cut_ops SELECT number, 0, '${op_id}' FROM stream_lifetimes WHERE stream_id = '${stream_id}'`,
+  );
+  await repairByManual(site.primary, site.primary);
+  const marked = await query(site.primary, `SELECT stream_id, seq FROM stream_ops WHERE domain = 'duplicate'`);
+  expect(marked.rows).toEqual([{ stream_id, seq }]);
 });
 
 // This test is the last, because it promotes the standby.
@@ -98,7 +119,8 @@ standbyTest('LIF-12: after a switch without a restart, events wait until the tri
   await site.send(20);
   await site.untilCounted();
   await site.pauseStandby();
-  await query(site.standby, 'SELECT pg_promote()', 'ALTER TABLE stream_ops DISABLE TRIGGER USER');
+  await promote(site.standby);
+  await query(site.standby, 'ALTER TABLE stream_ops DISABLE TRIGGER USER');
   const countOps = async () => (await query(site.standby, 'SELECT FROM stream_ops')).rowCount;
   const copied = await countOps();
   site.address.leadTo(site.standby);
