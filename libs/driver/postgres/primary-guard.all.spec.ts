@@ -1,5 +1,5 @@
 import { TcpProxy } from '@tidemark/tools-services';
-import { standbyTests } from '@tidemark/tools-services/testing';
+import { promote, standbyTests } from '@tidemark/tools-services/testing';
 import type { PostgresConnection } from './connection.ts';
 import { openPostgres } from './open.ts';
 
@@ -17,7 +17,7 @@ standbyTest('OPS-10: no pool reads a read-only primary once one has found anothe
     return connection;
   };
   try {
-    await (await open(green)).session((client) => client.query('SELECT pg_promote()'));
+    await promote(green);
     const readOnly = `${address.url}?options=-c+default_transaction_read_only%3Don`;
     const [first, second] = [await open(readOnly), await open(readOnly)];
     const reads = [() => first.read(PORT), () => second.snapshot((run) => run(PORT))];

@@ -1,5 +1,5 @@
 import { TcpProxy } from '@tidemark/tools-services';
-import { standbyTests } from '@tidemark/tools-services/testing';
+import { promote, standbyTests } from '@tidemark/tools-services/testing';
 import { until } from '@tidemark/kernel/testing';
 import type { OpStore } from '../port.ts';
 import { anOp, someOps } from '../testing/index.ts';
@@ -78,7 +78,7 @@ standbyTest(
     );
     const copy = await log.scratch.client(log.scratch.through(standby));
     await until(async () => (await copy.query(`SELECT WHERE to_regclass('log_lifetime') IS NOT NULL`)).rowCount === 1);
-    await copy.query('SELECT pg_promote()');
+    await promote(standby);
     await copy.query('ALTER TABLE stream_ops DISABLE TRIGGER USER');
     address.leadTo(standby);
     for (const { append, opStore } of relays) {

@@ -1,6 +1,6 @@
 /** A switch after which the old primary stays reachable, but read-only. */
 import { until } from '@tidemark/kernel/testing';
-import { standbyTests } from '@tidemark/tools-services/testing';
+import { promote, standbyTests } from '@tidemark/tools-services/testing';
 import { query } from '../testing/postgres-address.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { StandbySite, TOTAL } from './standby-site.ts';
@@ -38,7 +38,7 @@ standbyTest('OPS-10: a fold-worker leaves the old primary when its address moves
   await site.stop(['relay', 'ingest']);
   await setReadOnly(site.primary, 'on');
   await site.pauseStandby();
-  await query(site.standby, 'SELECT pg_promote()');
+  await promote(site.standby);
   site.address.leadTo(site.primary);
   site.set({ DATABASE_URL: site.standby });
   await site.start(['relay', 'ingest']);
