@@ -97,6 +97,27 @@ test.each(['acme', 'acme/tables/jobs.json'])('a swapped link behind %s is found,
   expect(await read(folder)).toEqual(text('two'));
 });
 
+test('a link that is swapped during a read, and swapped back before the next, is found', async () => {
+  for (const version of ['one', 'two']) write(version, version);
+  const pointTo = (version: string) => {
+    fs.symlinkSync(version, at('next'));
+    fs.renameSync(at('next'), at('current'));
+  };
+  pointTo('one');
+  fs.rmSync(at(JOBS));
+  fs.symlinkSync(at('current'), at(JOBS));
+  const stat = jest.spyOn(fs.promises, 'stat').mockImplementation(async (file) => {
+    const stats = fs.statSync(file, { bigint: true });
+    if (file === at(JOBS)) pointTo('two');
+    return stats;
+  });
+  const { folder, first } = await open();
+  expect(first).toEqual(text('two'));
+  stat.mockRestore();
+  pointTo('one');
+  expect(await read(folder)).toEqual(text('one'));
+});
+
 test('a broken link is read once its target exists', async () => {
   fs.symlinkSync(at('target'), at('tables/acme/tenant.json'));
   const { folder } = await open();
