@@ -279,6 +279,8 @@ test.each([
   [['Invoice,555,', 'Date,2026-04-30,', 'Currency,USD,', 'a,b,c,d', '1,2,3,4']],
   [['Costs', '', 'Currency,USD,,', 'Note,,,', 'a,b,c,d', '1,2,3,4']],
   [['Costs', 'Currency;EUR', 'Due;165,00', 'a;b;c;d', '1;2;3;4']],
+  [['Currency,USD', '2026-04-30', 'a,b,c,d', '1,2,3,4,']],
+  [['Currency,USD', 'a,b,c,d,', '1,2,3,4']],
 ])('the labels directly above the header of %j are titles', async (rows) => {
   expect(await csv(rows, { allowMissingIds: true })).toEqual([`${rows.length} {"a":"1","b":"2","c":"3","d":"4"}`]);
 });
@@ -290,10 +292,18 @@ test.each([
   [['name,tags', 'acme,a,b', 'globex,d,e']],
   [['name,kwh,,', 'acme,1,2,3', 'globex,4,5,6']],
   [[',,kwh,cost', 'acme,gas,low,free', 'globex,gas,1,2']],
+  [['date,kwh', '2026-04-01,5', 'date,usage,cost,plan', '2026-04-02,1,2,a']],
+  [['name,cost,,', 'acme,€1.50,gas,low', 'globex,€2.50,oil,high']],
+  [['name,at,,', 'acme,2026-04-01T00:00:00Z,gas,low', 'globex,2026-04-02T00:00:00Z,oil,high']],
 ])('the first row of %j is the header, and no label', async (rows) => {
   const found = jest.fn();
   await csv(rows, { allowMissingIds: true, found });
   expect(found.mock.lastCall[0]).toBe(1);
+});
+
+test('a column named T1 is no time, so its header is found below labels', async () => {
+  const entries = await csv(['Meter,7', 'a,b,T1,T2', '1,2,3,4'], { allowMissingIds: true });
+  expect(entries).toEqual(['3 {"a":"1","b":"2","T1":"3","T2":"4"}']);
 });
 
 test('the message about a missing column shows invisible characters', async () => {
