@@ -187,8 +187,10 @@ export class SchemaDraft {
 
   /** Adds a row whose cells are all text. The cells of `ids` remain text. */
   addRow({ members }: JsonObject, ids: readonly string[], decimal: DecimalNotation): void {
-    for (const [name, cell] of members)
-      this.#note(name, ids.includes(name) ? 'string' : kindOfCell(String(cell), decimal));
+    for (const [name, cell] of members) {
+      const isText = ids.includes(name) || this.#kinds.get(name)?.has('string');
+      this.#note(name, isText ? 'string' : kindOfCell(String(cell), decimal));
+    }
   }
 
   /**
