@@ -31,7 +31,7 @@ describe.each([
   test('OPS-4: a publish wakes only the fetch of its queue, and the watch of the backlog', async () => {
     const { broker, worker } = await queue.start();
     const sender = isOther ? await queue.open() : broker;
-    await fetchFromEmptyQueues(broker);
+    void (await fetchFromEmptyQueues(broker));
     const onMessage = jest.fn();
     broker.watchBacklog(WORKER, onMessage);
     const fetching = worker.fetch(1, WAIT_MS);
@@ -48,7 +48,7 @@ describe.each([
     const holder = isOther ? (await queue.start()).worker : worker;
     await publish(broker, 'a');
     const held = await holder.fetch(1, 0);
-    await fetchFromEmptyQueues(broker);
+    void (await fetchFromEmptyQueues(broker));
     const fetching = worker.fetch(1, WAIT_MS);
     await holder.nak(held, 0);
     if (isOther) await queue.pass(POLL_MS);

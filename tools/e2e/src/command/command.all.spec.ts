@@ -25,7 +25,7 @@ test('ingest posts the good records of files once, names the bad ones, and docum
   const first = await tidemark(`${line} --json`, { TIDEMARK_TOKEN: writerToken });
   expect([first.code, ...rows(first)]).toEqual([
     1,
-    { file: 'a.csv', line: 4, record: 2, error: like(/not a number/) },
+    { file: 'a.csv', line: 4, record: 2, error: like(/unknown notation: give --decimal comma/) },
     { file: 'b.json', line: 2, record: 4, error: like(/^no id in order/) },
     { stream: '0.events', accepted: 2, duplicates: 0, failed: 2 },
   ]);
