@@ -35,6 +35,7 @@ async function read(content: string | Buffer, how: How = {}): Promise<string[]> 
 }
 
 const like = expect.stringMatching;
+const SKIPPED_TITLES = like(/^\d \? .*skipped as titles/);
 const [A, B] = ['{"n":9007199254740993,"t":"à ]}"}', '{"n":-1.0e2,"b":true,"u":"\\ud83d\\ude00"}'];
 const LINES = `${A}\n${B}\n`;
 
@@ -262,6 +263,7 @@ test('without an id, titles are skipped, and a header that looks like data is na
   expect(await csv(['Rides,,', 'May, 2026', '', 'a,b,c', '1,2,3', '4,5,6'], how)).toEqual([
     '5 {"a":"1","b":"2","c":"3"}',
     '6 {"a":"4","b":"5","c":"6"}',
+    SKIPPED_TITLES,
   ]);
   expect(await csv(['Ann,10', 'Bob,20'], how)).toEqual([like(/^2 \{/), like(/^1 \? .*looks like data/)]);
 });
@@ -272,7 +274,7 @@ test.each([
   [['Usage', '', 'Name,Ann', 'Account,4711', 'Service,Gas', '', 'From,April', 'To,May', '']],
 ])('the block %j above the header is a title', async (title) => {
   const entries = await csv([...title, 'a,b,c', '1,2,3'], { allowMissingIds: true });
-  expect(entries).toEqual([`${title.length + 2} {"a":"1","b":"2","c":"3"}`]);
+  expect(entries).toEqual([`${title.length + 2} {"a":"1","b":"2","c":"3"}`, SKIPPED_TITLES]);
 });
 
 test.each([
@@ -282,7 +284,21 @@ test.each([
   [['Currency,USD', '2026-04-30', 'a,b,c,d', '1,2,3,4,']],
   [['Currency,USD', 'a,b,c,d,', '1,2,3,4']],
 ])('the labels directly above the header of %j are titles', async (rows) => {
-  expect(await csv(rows, { allowMissingIds: true })).toEqual([`${rows.length} {"a":"1","b":"2","c":"3","d":"4"}`]);
+  expect(await csv(rows, { allowMissingIds: true })).toEqual([
+    `${rows.length} {"a":"1","b":"2","c":"3","d":"4"}`,
+    SKIPPED_TITLES,
+  ]);
+});
+
+test.each([
+  [['Usage', 'customer,kwh', 'acme,5', 'globex,7']],
+  [['Usage', 'month,kwh', 'March 2026,5', 'April 2026,7']],
+  [['Usage', 'date,kwh', '2026-04-01,5', '']],
+])('the narrower table %j above the header is not skipped in silence', async (above) => {
+  expect(await csv([...above, 'a,b,c,d', '1,2,3,4'], { allowMissingIds: true })).toEqual([
+    '6 {"a":"1","b":"2","c":"3","d":"4"}',
+    '2 ? the rows above line 5 are skipped as titles; if they are records, give them as a file of their own',
+  ]);
 });
 
 test.each([
@@ -293,6 +309,8 @@ test.each([
   [['name,kwh,,', 'acme,1,2,3', 'globex,4,5,6']],
   [[',,kwh,cost', 'acme,gas,low,free', 'globex,gas,1,2']],
   [['date,kwh', '2026-04-01,5', 'date,usage,cost,plan', '2026-04-02,1,2,a']],
+  [['date,kwh', '1 Apr 2026,5', 'date,usage,cost,plan', '2026-04-02,1,2,a']],
+  [['Currency,USD', 'acme,Apr 1 2026,gas,low', 'globex,Apr 2 2026,oil,high']],
   [['name,cost,,', 'acme,€1.50,gas,low', 'globex,€2.50,oil,high']],
   [['name,at,,', 'acme,2026-04-01T00:00:00Z,gas,low', 'globex,2026-04-02T00:00:00Z,oil,high']],
 ])('the first row of %j is the header, and no label', async (rows) => {
@@ -303,7 +321,7 @@ test.each([
 
 test('a column named T1 is no time, so its header is found below labels', async () => {
   const entries = await csv(['Meter,7', 'a,b,T1,T2', '1,2,3,4'], { allowMissingIds: true });
-  expect(entries).toEqual(['3 {"a":"1","b":"2","T1":"3","T2":"4"}']);
+  expect(entries).toEqual(['3 {"a":"1","b":"2","T1":"3","T2":"4"}', SKIPPED_TITLES]);
 });
 
 test('the message about a missing column shows invisible characters', async () => {
