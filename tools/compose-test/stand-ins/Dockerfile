@@ -15,9 +15,11 @@ CMD ["node"]
 
 FROM debian AS tools
 COPY --chmod=755 install.sh /
-RUN /install.sh curl sqlite3 wget
+RUN /install.sh busybox curl sqlite3
 
 FROM tools AS nats
+# The official image has the wget of BusyBox, whose options differ from those of GNU.
+RUN ln -s /bin/busybox /usr/local/bin/wget
 COPY nats-server /usr/local/bin/nats-server
 CMD ["nats-server"]
 

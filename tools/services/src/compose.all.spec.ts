@@ -175,6 +175,21 @@ test('an image for another platform is built without an emulator', () => {
     expect(stage).toMatch(/^(--platform=\$BUILDPLATFORM|deps) /);
 });
 
+test('an image takes no file mode from the checkout, whose umask may be strict', () => {
+  const lastStage = text('Dockerfile')
+    .split(/^FROM /m)
+    .at(-1);
+  expect(lastStage).not.toMatch(/^COPY (?!--from=|--chmod=)/m);
+});
+
+test('the health checks of the servers bypass a proxy', async () => {
+  await unlessAbsent('compose.dynamodb.yaml', async () => {
+    const { services } = await composed('compose.dynamodb.yaml');
+    expect(services.nats?.healthcheck?.test?.join(' ')).toContain('wget -Y off');
+    expect(services.dynamodb?.healthcheck?.test?.join(' ')).toContain('--noproxy 127.0.0.1');
+  });
+}, 180_000);
+
 test('BRK-4: the single NATS server of the compose file syncs every acked publish', async () => {
   expect(text('nats-server.conf')).toMatch(/^ {2}sync_interval: always$/m);
   await unlessAbsent('nats-server.conf', async () => {
