@@ -1,4 +1,5 @@
-// For npm run test:release: the README's steps and then npm test, in a fresh clone on an awkwardly configured machine.
+// For npm run test:release: npm test in a fresh clone on an awkwardly configured machine. Like a reader of the README,
+// it first adds a table and leaves npm start running.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync } from 'node:fs';

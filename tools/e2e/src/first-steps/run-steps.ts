@@ -11,13 +11,14 @@ import path from 'node:path';
 import {
   killTree,
   missingLine,
+  run,
   type ServiceName,
   type Services,
   startServices,
   type Step,
   stepsOfPage,
 } from '@tidemark/tools-services';
-import { skipped } from '@tidemark/tools-services/testing';
+import { inGitCheckout, skipped } from '@tidemark/tools-services/testing';
 import { freePorts, hardKill, newSite, type Site } from '../testing/launcher.ts';
 import { root } from '../testing/root.ts';
 import { buildServices } from '../testing/service-process.ts';
@@ -77,6 +78,8 @@ export async function runSteps(page: string, steps: readonly Step[], prepare?: P
     const unused = Object.keys(prepared.words ?? {}).find((word) => !commands.includes(word));
     if (unused !== undefined) throw new Error(`${page}: the steps do not use ${unused}, which the test replaces`);
     await runInSite(page, steps, site, await addressMap(commands, servers, prepared), prepared);
+    if (page === 'README.md' && inGitCheckout('git ignores what the first steps write'))
+      expect(await findUnignored(readerFolder(site))).toEqual([]);
   } finally {
     await Promise.all([servers.stop(), prepared.stop?.()]);
     site.remove();
@@ -85,6 +88,15 @@ export async function runSteps(page: string, steps: readonly Step[], prepare?: P
 
 /** It has the name that a clone gets. */
 const readerFolder = (site: Site): string => path.join(site.folder, 'tidemark');
+
+/** Returns the files that the steps have written, and that `git status` and the formatter would see in a checkout. */
+async function findUnignored(folder: string): Promise<string[]> {
+  const options = { cwd: folder, env: { PATH: process.env.PATH } };
+  await run('git', ['init', '--quiet'], options);
+  const listed = await run('git', ['ls-files', '--others', `--exclude-from=${path.join(root, '.gitignore')}`], options);
+  const isExample = (file: string): boolean => file.startsWith('docs/examples/') && existsSync(path.join(root, file));
+  return listed.split('\n').filter((file) => !isExample(file));
+}
 
 type AddressMap = (text: string) => string;
 
