@@ -35,6 +35,18 @@ test.each([
   expect(await offered(name, text)).toMatch(expected);
 });
 
+test.each([
+  [{}, './data'],
+  [{ TIDEMARK_STORE: 'postgres' }, 'postgres'],
+  [{ TIDEMARK_BROKER: 'nats' }, 'nats and ./data'],
+])('with %j, start says that the data is in %s', async (env, places) => {
+  const write = jest.spyOn(process.stdout, 'write').mockReturnValue(true);
+  await welcome({ json: false, host: { isScript: false } } as Call, env, []);
+  const printed = write.mock.calls.join('');
+  write.mockRestore();
+  expect(printed).toContain(`data in ${places}, logs in ./data/logs; Ctrl-C stops\n`);
+});
+
 test('a folder of tables that can no longer be read gives a warning, and no error that would stop the services', async () => {
   const folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-welcome-'));
   rmSync(folder, { recursive: true });

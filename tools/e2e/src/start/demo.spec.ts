@@ -1,4 +1,5 @@
 import { Launcher, countsOf, newSite } from '../testing/launcher.ts';
+import { SAMPLE_USAGE } from './sample-usage.ts';
 
 test('without a file the demo posts a sample twice, and prints its usage by customer and month', async () => {
   const site = await newSite();
@@ -6,19 +7,7 @@ test('without a file the demo posts a sample twice, and prints its usage by cust
   try {
     const ended = await launcher.ended;
     expect(countsOf(ended)).toEqual({ accepted: 1000, duplicates: 1000, failed: 0, folded: 1000 });
-    const usage = [
-      'time customer count sum.units sum.total_cents',
-      '2026-01-01T00:00:00Z acme 186 4422 66330',
-      '2026-01-01T00:00:00Z globex 124 2931 43965',
-      '2026-01-01T00:00:00Z initech 62 1489 22335',
-      '2026-02-01T00:00:00Z acme 168 4052 60780',
-      '2026-02-01T00:00:00Z globex 112 2688 40320',
-      '2026-02-01T00:00:00Z initech 56 1344 20160',
-      '2026-03-01T00:00:00Z acme 146 3424 51360',
-      '2026-03-01T00:00:00Z globex 97 2281 34215',
-      '2026-03-01T00:00:00Z initech 49 1148 17220',
-    ];
-    expect(ended.stdout.replaceAll(/ +/g, ' ')).toContain(usage.join('\n'));
+    expect(ended.stdout.replaceAll(/ +/g, ' ')).toContain(SAMPLE_USAGE);
     expect(ended.stdout).not.toContain('lamport');
   } finally {
     await launcher.destroy(site);

@@ -1,0 +1,87 @@
+import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { descendantsOf, isAlive, startServices } from '@tidemark/tools-services';
+import { skipped } from '@tidemark/tools-services/testing';
+import { Launcher, countsOf, newSite, type Site } from '../testing/launcher.ts';
+import { root } from '../testing/root.ts';
+import { eventually } from '../testing/eventually.ts';
+import { SAMPLE_USAGE } from './sample-usage.ts';
+
+/** Each of these would fail the start if the services got it. */
+const OWN_SETTINGS = [
+  'DYNAMODB_ENDPOINT=http://127.0.0.1:1',
+  'NATS_URL=nats://127.0.0.1:1',
+  'FOLD_OPS_TABLE=production',
+  'RELAY_WEBHOOKS_FILE=missing.json',
+];
+
+let site: Site;
+let launcher: Launcher | undefined;
+const inSite = (name: string) => path.join(site.folder, name);
+
+let absent: string | undefined;
+
+// The command starts servers of its own. These only show whether this machine has them.
+beforeAll(async () => {
+  const servers = await startServices({ dynamodb: true, nats: true, env: { ...process.env, DYNAMODB_ENDPOINT: '' } });
+  absent = [servers.dynamodb, servers.nats].find((server) => server.kind === 'absent')?.reason;
+  await servers.stop();
+});
+
+function withServers(title: string, body: () => Promise<void>) {
+  test(title, async () => (absent === undefined ? body() : skipped(title, absent)));
+}
+
+beforeEach(async () => {
+  site = await newSite();
+  mkdirSync(inSite('tmp'));
+  writeFileSync(inSite('.env'), OWN_SETTINGS.join('\n'));
+});
+
+afterEach(async () => {
+  await launcher?.destroy(site);
+  launcher = undefined;
+  site.remove();
+});
+
+function start(args: string[], variables: string[] = []) {
+  const env = [...OWN_SETTINGS, `TMPDIR=${inSite('tmp')}`, ...variables];
+  const command = ['env', ...env, process.execPath, path.join(root, 'tools/launcher/start-dynamodb.mjs')] as const;
+  launcher = new Launcher(site, args, { command, cwd: site.folder });
+  return launcher;
+}
+
+withServers('the demo on DynamoDB and NATS prints the same counts and usage as on the default stores', async () => {
+  const ended = await start(['--demo']).ended;
+  expect(ended).toMatchObject({ code: 0, stderr: expect.stringContaining('rate is that of the emulator') });
+  expect(countsOf(ended)).toEqual({ accepted: 1000, duplicates: 1000, failed: 0, folded: 1000 });
+  expect(ended.stdout.replaceAll(/ +/g, ' ')).toContain(SAMPLE_USAGE);
+  expect(readdirSync(inSite('tmp'))).toEqual([]);
+});
+
+withServers('the demo takes a relative path, and records without ids', async () => {
+  writeFileSync(inSite('events.ndjson'), '{"event_id":"a"}\n{"event_id":"a"}\n{"text":"no id"}\n');
+  const { stdout } = await start(['--demo', 'events.ndjson', '--json']).ended;
+  expect(JSON.parse(stdout)).toMatchObject({ accepted: 2, duplicates: 1, failed: 0, total: [{ count: 2 }] });
+});
+
+withServers('it serves ./tables without the settings of the shell or .env, and Ctrl-C leaves nothing', async () => {
+  mkdirSync(inSite('tables/0/tables'), { recursive: true });
+  writeFileSync(inSite('tables/0/tables/jobs.json'), '{}');
+  const running = start([]);
+  await running.says(/^data in nats and dynamodb, [^]*: 0\.jobs$[^]*^Try:/m);
+  const processes = descendantsOf(running.pid);
+  running.signal('SIGINT');
+  expect(await running.ended).toMatchObject({ code: 0, stderr: expect.stringContaining('vanish at Ctrl-C') });
+  await eventually(async () => expect(processes.filter(isAlive)).toEqual([]));
+  expect(readdirSync(inSite('tmp'))).toEqual([]);
+  expect(readdirSync(site.folder).sort()).toEqual(['.env', 'tables', 'tmp']);
+});
+
+withServers('a missing server is reported in one line, with the Compose command', async () => {
+  mkdirSync(inSite('bin'));
+  for (const name of ['sh', 'rm', 'sleep']) symlinkSync(`/bin/${name}`, inSite(`bin/${name}`));
+  const { code, stderr } = await start([], [`PATH=${inSite('bin')}`, `TIDEMARK_CACHE=${inSite('cache')}`]).ended;
+  expect(code).toBe(1);
+  expect(stderr).toMatch(/^starting .*\nnats-server is not on PATH.*docker\/compose\.dynamodb\.yaml up.*\n$/);
+});
