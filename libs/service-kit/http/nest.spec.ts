@@ -71,10 +71,13 @@ test('a guard that returns false gives a 403', async () => {
 
 test.each([
   [400, 'the amount is negative', new BadRequestException('the amount is negative')],
+  [400, 'no id; no amount', new BadRequestException(['no id', 'no amount'])],
   [401, 'Unauthorized', new UnauthorizedException()],
+  [402, 'declined', new HttpException('declined', 402, { cause: { statusCode: 400 } })],
+  [403, 'not yours', new HttpException({ status: 403, error: 'not yours' }, 403)],
   [404, 'no such order', new NotFoundException('no such order')],
   [413, 'too many items', new PayloadTooLargeException('too many items')],
-  [429, 'slow down', new HttpException('slow down', 429, { cause: { statusCode: 429 } })],
+  [429, 'slow down', new HttpException('slow down', 429)],
   [503, INTERNAL_ERROR, new ServiceUnavailableException('secret.example is down')],
   [500, INTERNAL_ERROR, new HttpException('no error has this status', 200)],
 ])("OPS-6: an exception of Nest gives a %d with '%s', and an unknown outcome", async (status, error, exception) => {
