@@ -26,7 +26,7 @@ CMD ["nats-server"]
 FROM tools AS dynamodb
 RUN useradd dynamodblocal
 COPY dynoxide /usr/local/bin/dynoxide
-COPY dynamodb.sh /usr/local/bin/java
+COPY --chmod=755 dynamodb.sh /usr/local/bin/java
 USER dynamodblocal
 WORKDIR /tmp
 ENTRYPOINT ["java"]
@@ -34,7 +34,7 @@ ENTRYPOINT ["java"]
 FROM tools AS postgres
 # Without its compiler for queries, which is most of it.
 RUN /install.sh postgresql && rm -rf /usr/lib/llvm* /usr/lib/*/libLLVM*
-COPY postgres.sh /usr/local/bin/docker-entrypoint.sh
+COPY --chmod=755 postgres.sh /usr/local/bin/docker-entrypoint.sh
 # The official image's number, by which Kubernetes names the user.
 RUN usermod --uid 999 postgres && groupmod --gid 999 postgres && ln -s /usr/lib/postgresql/*/bin/* /usr/local/bin/
 ENV PGDATA=/var/lib/postgresql/data
