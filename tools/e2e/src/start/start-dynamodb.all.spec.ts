@@ -1,4 +1,4 @@
-import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { descendantsOf, isAlive, startServices } from '@tidemark/tools-services';
 import { skipped } from '@tidemark/tools-services/testing';
@@ -65,11 +65,14 @@ withServers('the demo takes a relative path, and records without ids', async () 
   expect(JSON.parse(stdout)).toMatchObject({ accepted: 2, duplicates: 1, failed: 0, total: [{ count: 2 }] });
 });
 
-withServers('it serves ./tables without the settings of the shell or .env, and Ctrl-C leaves nothing', async () => {
+withServers('it serves ./tables with only the addresses of the shell and .env, and Ctrl-C leaves nothing', async () => {
   mkdirSync(inSite('tables/0/tables'), { recursive: true });
   writeFileSync(inSite('tables/0/tables/jobs.json'), '{}');
+  appendFileSync(inSite('.env'), `\nINGEST_ADDR=${site.env.INGEST_ADDR}`);
+  delete site.env.INGEST_ADDR;
   const running = start([]);
   await running.says(/^data in nats and dynamodb, [^]*: 0\.jobs$[^]*^Try:/m);
+  expect((await fetch(`${site.urls.ingest}/readyz`)).status).toBe(200);
   const processes = descendantsOf(running.pid);
   running.signal('SIGINT');
   expect(await running.ended).toMatchObject({ code: 0, stderr: expect.stringContaining('vanish at Ctrl-C') });
