@@ -34,8 +34,8 @@ const LOW_RATE = 30;
 const SPREAD_TENANTS = 500;
 const SPREAD_RATE = 25;
 const STORE_NAMES = { embedded: 'SQLite', postgres: 'Postgres' };
-const FULL = { first: 300_000, grown: 1_500_000, postgres: 50_000, ascending: 100_000, singly: 30_000 };
-const QUICK = { first: 1000, grown: 12_000, postgres: 1000, ascending: 1000, singly: 300 };
+const FULL = { first: 300_000, grown: 1_500_000, ascending: 100_000, singly: 30_000 };
+const QUICK = { first: 1000, grown: 12_000, ascending: 1000, singly: 300 };
 
 /** Measures the cases that the manual shows. */
 export async function measurePublished(jobs: Jobs, isQuick: boolean): Promise<Tables> {
@@ -54,17 +54,18 @@ async function measureFullSpeed({ batches, singly }: Jobs, sizes: typeof FULL): 
     events: sizes.first,
   });
   const grown = await batches('embedded', { ...usual, systems: ['totals', 'equal'], events: sizes.grown });
-  const postgres = await batches('postgres', { ...usual, events: sizes.postgres });
+  const postgres = await batches('postgres', { ...usual, events: sizes.first });
   const ascending = await batches('embedded', { ...usual, ids: ['ascending'], events: sizes.ascending });
   const singles = await singly('embedded', { ...usual, events: sizes.singly });
   return {
     SQLite: fullSpeedRow(sizes.first, [totals, table, bare]),
     'The last fifth of a longer run': fullSpeedRow(sizes.grown, grown),
     'With documents': fullSpeedRow(sizes.first, [documents, table, bare]),
-    Postgres: fullSpeedRow(sizes.postgres, postgres),
+    Postgres: fullSpeedRow(sizes.first, postgres),
     'Ascending ids': fullSpeedRow(sizes.ascending, ascending),
     '64 writers of single events': fullSpeedRow(sizes.singly, singles),
     'The SQLite table with a total': fullSpeedRow(sizes.first, [table]),
+    'The Postgres table with a total': fullSpeedRow(sizes.first, [postgres[1]]),
   };
 }
 

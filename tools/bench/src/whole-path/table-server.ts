@@ -18,6 +18,9 @@ interface Table {
 const PAGE = 'SELECT seq, body FROM events WHERE seq > $1 ORDER BY seq LIMIT 10000';
 const TOTALS = 'CREATE TABLE totals (day text, customer text, count bigint, cents bigint, PRIMARY KEY (day, customer))';
 const BY_CUSTOMER = 'SELECT customer, sum(count) AS count, sum(cents) AS cents FROM totals GROUP BY 1';
+/** The checkpoints of Tidemark's log: 16 MiB, and 64 MiB for batches. */
+const CHECKPOINT_PAGES = { usual: 4000, batches: 16_000 };
+const BATCH_EVENTS_MIN = 1000;
 
 const parse = (event: string) =>
   JSON.parse(event) as { event_id: string; customer: string; amount: number; at: string };
@@ -28,6 +31,7 @@ function sqliteTable(): Table {
   const db = new Sqlite('data/events.sqlite');
   db.pragma('journal_mode = WAL');
   db.pragma('synchronous = FULL');
+  db.pragma(`wal_autocheckpoint = ${CHECKPOINT_PAGES.usual}`);
   db.exec('CREATE TABLE events (seq INTEGER PRIMARY KEY, id TEXT NOT NULL UNIQUE, body TEXT NOT NULL)');
   db.exec(`${TOTALS} WITHOUT ROWID`);
   const add = db.prepare(
@@ -45,7 +49,9 @@ function sqliteTable(): Table {
   let committed: Promise<void> | undefined;
   const commit = () => {
     committed = undefined;
-    insertAll(waiting.splice(0).flat());
+    const events = waiting.splice(0).flat();
+    if (events.length >= BATCH_EVENTS_MIN) db.pragma(`wal_autocheckpoint = ${CHECKPOINT_PAGES.batches}`);
+    insertAll(events);
   };
   return {
     insert(events) {
