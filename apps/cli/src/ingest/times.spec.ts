@@ -59,11 +59,20 @@ test.each([
   [['March 4 25'], /give --dates mdy; --allow-undated/],
   [['3/3/2025'], /--dates mdy .*, or --dates dmy /],
   [['03/03/03'], /--dates mdy .*, or --dates dmy .*, or --dates ymd /],
+  [['1775034000123456'], /microseconds since 1970, add "timestamps": \[\{"field":"at","epoch":"us"\}\] to the file/],
+  [['1775034000123456789'], /nanoseconds since 1970, add "timestamps": \[\{"field":"at","epoch":"ns"\}\] to the file/],
+  [['17750340001234567'], /write times like 2026-03-17/],
   [['45746'], /write times like 2026-03-17/],
 ])('a file with the times %j is stored only with --allow-undated', async (times, why) => {
   expect(await ingest(csvOf(times))).toMatchObject({ code: 1, stderr: like(why), stored: [] });
   expect(await ingest(csvOf(times), '--dry-run')).toMatchObject({ code: 0, stderr: like(why), stored: [] });
   expect((await ingest(csvOf(times), '--allow-undated')).stored).toHaveLength(times.length);
+});
+
+test('the refusal of nanoseconds asks for a number only if they are text', async () => {
+  const content = csvOf(['1775034000123456789']);
+  expect((await ingest(content)).stderr).toContain('give --numbers at for CSV, or remove its quotes in JSON');
+  expect((await ingest(content, '--numbers at')).stderr).toContain('"ns"}] to the file of the table; --allow-undated');
 });
 
 test('a time that only the timestamps of the table can read is stored', async () => {
@@ -165,6 +174,11 @@ describe('without an option', () => {
       expect(await ingest(content)).toMatchObject({ code: 1, stored: [] });
     },
   );
+
+  test('the time of an access log is stored with its offset', async () => {
+    const printed = await ingest(csvOf(['01/Apr/2026:09:00:00 +0200']));
+    expect(printed).toMatchObject({ code: 0, stderr: '', stored: ['{"id":"0","at":"2026-04-01T09:00:00+0200"}'] });
+  });
 
   test('a date in the id is refused', async () => {
     const printed = await ingest(csvOf(['3 Jun 2026']), '', { id_field: ['id', 'at'] });
