@@ -16,6 +16,7 @@ beforeAll(async () => {
   site.saveTable('monthly', { ...COSTS, totals: { usage: totalBy('month') } });
   site.saveTable('both', { ...COSTS, totals: { usage: totalBy('day'), monthly: totalBy('month') } });
   site.saveTable('summed', COSTS);
+  site.saveTable('shifted', COSTS);
   await site.start();
 });
 afterAll(() => site.remove());
@@ -65,6 +66,19 @@ test('a row of sums gets one warning, whose advice leads to the right invoice', 
   site.write('summed.csv', rows);
   expect(await importWarnings(`${args} --replace --yes`)).toEqual([like(/from 6 to 5/)]);
   expect(await site.bill('summed')).toEqual(['2026-04-01/2026-05-01,false,acme,5,15']);
+});
+
+test('shifted cells get one warning, whose advice leads to the right invoice', async () => {
+  const withCost = (cost: string) => `date,customer,cost,note\n2026-04-01,acme,980,\n2026-04-02,acme,${cost},\n`;
+  site.write('shifted.csv', withCost('1,250'));
+  const args = 'shifted.csv --table shifted --decimal point';
+  const warnings = [like(/^shifted.csv:3: warning: .*5 cells, but line 2 has 4.*quote.*--replace.*table void/)];
+  for (const options of [' --dry-run', '', ' --replace --yes'])
+    expect(await importWarnings(args + options)).toEqual(warnings);
+  expect(await importWarnings(`${args} --replace`, 2)).toEqual(warnings);
+  site.write('shifted.csv', withCost('"1,250"'));
+  expect(await importWarnings(`${args} --replace --yes`)).toEqual([]);
+  expect(await site.bill('shifted')).toEqual(['2026-04-01/2026-05-01,false,acme,2,2230']);
 });
 
 test('--replace does not say that its records cannot be corrected', async () => {
