@@ -82,3 +82,10 @@ test('OPS-8: a slow start is noticed after 5 seconds, a quick one is not', async
   time.advance(5000);
   expect(await slow).toBe(false);
 });
+
+test('OPS-8: an error that is no fault reaches the caller unchanged', async () => {
+  const missing = Object.assign(new Error('no such folder'), { code: 'ENOENT' });
+  await expect(startWait().wait.reach('broker', 'TIDEMARK_BROKER', () => Promise.reject(missing))).rejects.toBe(
+    missing,
+  );
+});

@@ -1,18 +1,20 @@
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { anOp } from '@tidemark/op-store/testing';
-import { serverTests } from '@tidemark/tools-services/testing';
+import { clusterTests, serverTests } from '@tidemark/tools-services/testing';
 import { encodePush } from '@tidemark/wire';
 import pg from 'pg';
+import { eventually } from '../testing/eventually.ts';
 import { post } from '../testing/http.ts';
 import type { ServiceName } from '../testing/launcher.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 
 const postgresTest = serverTests('postgres');
 const natsTest = serverTests('nats');
+const clusterTest = clusterTests();
 
 let folder: string;
 const running: ServiceProcess[] = [];
@@ -43,10 +45,13 @@ const ask = async (url: string, init?: RequestInit) => {
   return [answer.status, await answer.text(), answer.headers.get('tidemark-outcome')];
 };
 
-async function createDatabase(endpoint: string, name: string): Promise<void> {
+const createDatabase = (endpoint: string, name: string) =>
+  runSql(endpoint, `CREATE DATABASE ${name} ENCODING 'UTF8' TEMPLATE template0`);
+
+async function runSql(endpoint: string, sql: string): Promise<void> {
   const client = new pg.Client({ connectionString: endpoint });
   await client.connect();
-  await client.query(`CREATE DATABASE ${name} ENCODING 'UTF8' TEMPLATE template0`);
+  await client.query(sql);
   await client.end();
 }
 
@@ -145,3 +150,94 @@ natsTest(
   },
   120_000,
 );
+
+/** Starts one ingest without a folder of tables, and one with it. */
+function startIngests(env: NodeJS.ProcessEnv): ServiceProcess[] {
+  const tables = path.join(folder, 'tables');
+  mkdirSync(path.join(tables, '0/tables'), { recursive: true });
+  writeFileSync(path.join(tables, '0/tables/events.json'), '{}');
+  const withFolder = { ...env, TIDEMARK_TABLES_DIR: tables, TIDEMARK_DATA: path.join(folder, 'second') };
+  return [start('ingest', env), start('ingest', withFolder)];
+}
+
+async function createQueue(env: NodeJS.ProcessEnv): Promise<void> {
+  const ingest = start('ingest', env);
+  await ingest.listening();
+  await ingest.stop();
+}
+
+async function expectToOutlive(env: NodeJS.ProcessEnv, endOutage: () => Promise<unknown>): Promise<void> {
+  const ingests = startIngests(env);
+  for (const ingest of ingests) {
+    await ingest.logs(({ store }) => store === 'broker');
+    const url = await waiting(ingest);
+    expect([(await ask(`${url}/livez`))[0], (await ask(`${url}/readyz`))[0]]).toEqual([200, 503]);
+  }
+  await endOutage();
+  for (const ingest of ingests) {
+    const { url } = await ingest.listening();
+    await eventually(async () => expect((await post(`${url}/v1/ingest?table=events`, '{}')).status).toBe(200), 60_000);
+  }
+}
+
+postgresTest(
+  'OPS-8: ingest waits while its database is read-only, and then takes events',
+  async ({ endpoint }) => {
+    const name = `read_only_${process.pid}`;
+    await createDatabase(endpoint, name);
+    const env = { TIDEMARK_STORE: 'postgres', DATABASE_URL: new URL(`/${name}`, endpoint).href };
+    await createQueue(env);
+    await runSql(endpoint, 'ALTER SYSTEM SET default_transaction_read_only = on');
+    await runSql(endpoint, 'SELECT pg_reload_conf()');
+    const makeWritable = async () => {
+      await runSql(endpoint, 'ALTER SYSTEM RESET default_transaction_read_only');
+      await runSql(endpoint, 'SELECT pg_reload_conf()');
+    };
+    await expectToOutlive(env, makeWritable).finally(makeWritable);
+  },
+  120_000,
+);
+
+clusterTest(
+  'OPS-8: ingest waits while the only server of its queue is away, and then takes events',
+  async (cluster) => {
+    const env = { TIDEMARK_BROKER: 'nats', NATS_URL: cluster.endpoints.join(), TIDEMARK_NATS_REPLICAS: '1' };
+    await createQueue(env);
+    const { server } = await cluster.leaderOf('tidemark_INGEST_0');
+    await server.shutDown();
+    await expectToOutlive(env, () => server.restart());
+  },
+  180_000,
+);
+
+postgresTest(
+  'OPS-8: ingest does not wait for a missing privilege on its queues',
+  async ({ endpoint }) => {
+    const name = `limited_${process.pid}`;
+    await createDatabase(endpoint, name);
+    const url = new URL(`/${name}`, endpoint);
+    await createQueue({ TIDEMARK_STORE: 'postgres', DATABASE_URL: url.href });
+    await runSql(url.href, `CREATE ROLE ${name} LOGIN; GRANT ALL ON ALL TABLES IN SCHEMA public TO ${name}`);
+    await runSql(url.href, `REVOKE INSERT, UPDATE ON queue_queues FROM ${name}`);
+    url.username = name;
+    for (const ingest of startIngests({ TIDEMARK_STORE: 'postgres', DATABASE_URL: url.href }))
+      expect(await ingest.exited).toMatchObject({ code: 1, stderr: expect.stringContaining('queue_queues') });
+  },
+  120_000,
+);
+
+natsTest(
+  'OPS-8: ingest does not wait for room on a single NATS server',
+  async ({ endpoint }) => {
+    const env = { TIDEMARK_BROKER: 'nats', NATS_URL: endpoint, TIDEMARK_NATS_PREFIX: 'huge' };
+    for (const ingest of startIngests({ ...env, INGEST_QUEUE_BYTES: String(2 ** 49) }))
+      expect(await ingest.exited).toMatchObject({ code: 1, stderr: expect.stringContaining('max_file_store') });
+  },
+  120_000,
+);
+
+test('OPS-8: ingest does not wait for a missing folder of tables', async () => {
+  const missing = path.join(folder, 'none');
+  const { code, stderr } = await start('ingest', { TIDEMARK_TABLES_DIR: missing }).exited;
+  expect([code, stderr]).toEqual([1, `ingest: TIDEMARK_TABLES_DIR: cannot read ${missing} (ENOENT)\n`]);
+}, 120_000);
