@@ -4,7 +4,7 @@ import { RelayClient } from '../relay.ts';
 import type { Writer } from '../writer.ts';
 import { type ListState, notifyLists } from './list-state.ts';
 import type { Refusals } from './refusals.ts';
-import { type LoopOwner, RETRY, waitToRetry } from './retry.ts';
+import { type LoopOwner, RETRY, TokenRenewals, waitToRetry } from './retry.ts';
 
 interface PusherOptions extends LoopOwner {
   readonly relay: ConnectOptions;
@@ -21,12 +21,13 @@ export class Pusher {
   readonly #options: PusherOptions;
   readonly #world: World;
   readonly #relay: RelayClient;
+  readonly #renewals = new TokenRenewals();
   #isRunning = false;
 
   constructor(options: PusherOptions) {
     this.#options = options;
     this.#world = worldWith(options.relay);
-    this.#relay = this.#connect({ retry: RETRY });
+    this.#relay = this.#connect({ ...this.#renewals.limit(options.relay), retry: RETRY });
   }
 
   /** Pushes until nothing is unsent or the list closes. Does nothing if it is running already. */
@@ -71,6 +72,7 @@ export class Pusher {
     const { writer, state, refusals } = this.#options;
     const { stored, refused, error } = await writer.push(relay, undefined, { signal });
     if (state.isSignedOut || (stored === 0 && refused.length === 0)) return error;
+    this.#renewals.reset();
     const unsent = state.readUnsentIds();
     for (const refusal of refused) {
       writer.drop(refusal.op);
