@@ -1,11 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Api, type ApiResponse, type Request } from './api.ts';
+import { Api, type ApiResponse, PAUSE_MS, pauseAfter, type Request } from './api.ts';
 import { complain, Problem } from './terminal.ts';
 
 /** A wait ends when nothing has moved for this long. */
 export const STALLED_MS = 60_000;
-const PAUSE_MS = 1000;
-const PAUSE_MS_MAX = 30_000;
 
 /** Returns an Api for reads that should survive a failover, a restart or an overload of the service. */
 export const retrying = (api: Api): Api => (api instanceof RetryingApi ? api : new RetryingApi(api));
@@ -30,7 +28,7 @@ class RetryingApi extends Api {
   override async send(method: string, route: string, request?: Request): Promise<ApiResponse> {
     const endsAtMs = performance.now() + STALLED_MS;
     for (let attempt = 1; ; attempt++) {
-      const result = await this.#api.send(method, route, request).catch((error: unknown) => {
+      const result = await this.#api.sendOnce(method, route, request).catch((error: unknown) => {
         if (error instanceof Problem && this.#hasResponded && performance.now() < endsAtMs) return error;
         throw error;
       });
@@ -47,9 +45,4 @@ class RetryingApi extends Api {
 /** The fold-worker's own 504 reports its progress, which the caller follows. */
 function isTemporary({ status, text }: ApiResponse): boolean {
   return [429, 502, 503].includes(status) || (status === 504 && !text.includes('"folded_through"'));
-}
-
-function pauseAfter({ headers }: ApiResponse): number {
-  const seconds = headers.get('retry-after') ?? '';
-  return /^\d+$/.test(seconds) ? Math.min(Math.max(Number(seconds) * 1000, 100), PAUSE_MS_MAX) : PAUSE_MS;
 }
