@@ -3,7 +3,7 @@ import fs, { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, writeFileSync
 import os from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { assertWritable, writeObstacle } from './files.ts';
+import { assertWritable, namesFile, writeObstacle } from './files.ts';
 
 let folder: string;
 beforeEach(() => {
@@ -78,4 +78,13 @@ it('OPS-2: a read-only file system and missing permissions have different messag
   );
   expect(told('EACCES')).toBe(`${folder} is not writable by its own user: run chmod -R u+rwX on it`);
   expect(told('EIO')).toBeNull();
+});
+
+it('OPS-2: where a folder may not be searched, only an absolute path counts as the name of a file', () => {
+  const denied = jest.spyOn(fs, 'lstatSync').mockImplementation(() => {
+    throw Object.assign(new Error('permission denied'), { code: 'EACCES' });
+  });
+  const results = [path.join(folder, 'secret'), 'hunter2'].map(namesFile);
+  denied.mockRestore();
+  expect(results).toEqual([true, false]);
 });

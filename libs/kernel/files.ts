@@ -1,4 +1,4 @@
-import { accessSync, constants, statSync, type Stats } from 'node:fs';
+import { accessSync, constants, lstatSync, statSync, type Stats } from 'node:fs';
 import { open } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
@@ -38,6 +38,20 @@ export async function syncFolder(folder: string): Promise<void> {
   if (os.platform() === 'win32') return;
   const handle = await open(folder, 'r');
   await handle.sync().finally(() => handle.close());
+}
+
+/** Says what is wrong with a secret's file that fails `namesFile`. It follows the name of the setting. */
+export const NO_SECRET_FILE =
+  'must be the path of an existing file; its value is not shown, because it may be a secret';
+
+/** Whether the text names a file, or a place in a folder that this user may not search. If not, it may be a secret. */
+export function namesFile(text: string): boolean {
+  try {
+    lstatSync(text);
+    return true;
+  } catch (thrown) {
+    return (thrown as NodeJS.ErrnoException).code === 'EACCES' && path.isAbsolute(text);
+  }
 }
 
 interface Found {

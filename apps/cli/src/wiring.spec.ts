@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { NO_SECRET_FILE } from '@tidemark/kernel/files';
 import { ManualTime } from '@tidemark/kernel/testing';
 import { connectSqliteInline } from '@tidemark/op-store/sqlite/testing';
 import { someOps } from '@tidemark/op-store/testing';
@@ -64,4 +65,11 @@ test('the command loads neither zod nor Nest nor a database client before a subc
     await (await import('./main.ts')).main(['--help']);`;
   const options = { cwd: import.meta.dirname, encoding: 'utf8' } as const;
   expect(execFileSync(process.execPath, ['--input-type=module', '--eval', script], options)).toContain('doctor');
+});
+
+test('OPS-2: a URL that is given in place of its file is not shown', async () => {
+  const env = { TIDEMARK_STORE: 'postgres', DATABASE_URL_FILE: 'postgres://app:hunter2@db/app' };
+  const error = new Error(`DATABASE_URL_FILE: ${NO_SECRET_FILE}`);
+  expect(() => writerSettings(env)).toThrow(error);
+  await expect(openLog(env)).rejects.toThrow(error);
 });

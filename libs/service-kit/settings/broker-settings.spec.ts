@@ -1,3 +1,4 @@
+import { NO_SECRET_FILE } from '@tidemark/kernel/files';
 import { brokerFilesRule, brokerRule, brokerSettings, natsSettings } from './broker-settings.ts';
 import { SettingsProblem, parseSettings } from './settings.ts';
 
@@ -76,7 +77,22 @@ test('each way in, TLS and whose the streams are reach the connection', () => {
 });
 
 test('OPS-2: a file of NATS that cannot be read is a problem of its setting, where NATS is the broker', () => {
-  const files = { TIDEMARK_NATS_CREDS_FILE: '/nowhere/c', TIDEMARK_NATS_CA_FILE: import.meta.filename };
-  expect(brokerFilesRule({ ...NATS, ...files })).toEqual(['TIDEMARK_NATS_CREDS_FILE: cannot read /nowhere/c (ENOENT)']);
+  const files = { TIDEMARK_NATS_CERT_FILE: '/nowhere/c', TIDEMARK_NATS_CA_FILE: import.meta.filename };
+  expect(brokerFilesRule({ ...NATS, ...files })).toEqual(['TIDEMARK_NATS_CERT_FILE: cannot read /nowhere/c (ENOENT)']);
   expect(brokerFilesRule(files)).toEqual([]);
 });
+
+test.each(['PASSWORD', 'NKEY', 'CREDS', 'KEY'])(
+  'OPS-2: TIDEMARK_NATS_%s_FILE is shown only if it names a file',
+  (kind) => {
+    const name = `TIDEMARK_NATS_${kind}_FILE`;
+    const parsing = (value: string) => () =>
+      parseSettings(brokerSettings, 'RELAY_', { ...NATS, [name]: value }, [brokerFilesRule]);
+    for (const value of ['hunter2', 'BEGIN\nhunter2\nEND']) {
+      expect(parsing(value)).toThrow(`${name}: ${NO_SECRET_FILE}`);
+      expect(parsing(value)).not.toThrow('hunter2');
+    }
+    expect(parsing(import.meta.dirname)).toThrow(`${name}: cannot read ${import.meta.dirname} (EISDIR)`);
+    expect(parsing(`${import.meta.filename}\r`)).toThrow(JSON.stringify(`${import.meta.filename}\r`));
+  },
+);

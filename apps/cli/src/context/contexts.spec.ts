@@ -4,6 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { NO_SECRET_FILE } from '@tidemark/kernel/files';
 import { targetOf } from './contexts.ts';
 
 const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-token-'));
@@ -22,4 +23,8 @@ test('the comments of a token file are not sent', async () => {
   } finally {
     server.close().closeAllConnections();
   }
+});
+
+test('a token that is given in place of its file is not shown', () => {
+  expect(() => targetOf({ values: { 'token-file': 'hunter2' } })).toThrow(new Error(`--token-file: ${NO_SECRET_FILE}`));
 });
