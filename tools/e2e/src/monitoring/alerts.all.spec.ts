@@ -154,6 +154,26 @@ const TIMES: readonly { alert: string; series: Record<string, string>; quiet: nu
     quiet: 2,
     firing: 3,
   },
+  // Refusals from minute 1 to 20 alert after 15 minutes, and no longer once they have ended.
+  ...['401', '403'].flatMap((status) =>
+    [15, 22].map((quiet) => ({
+      alert: 'TidemarkProducerRefused',
+      series: { [`tidemark_auth_refused_total{tidemark_service="ingest",status="${status}"}`]: '0+50x20 1000x9' },
+      quiet,
+      firing: 16,
+    })),
+  ),
+  // Until minute 20 ingest refuses one request, or one every five minutes, and the other services refuse many.
+  ...['0 1x18 2+50x20', '0 1x4 2x4 3x4 4x3 5+50x20'].map((refusals) => ({
+    alert: 'TidemarkProducerRefused',
+    series: {
+      'tidemark_auth_refused_total{tidemark_service="ingest"}': refusals,
+      'tidemark_auth_refused_total{tidemark_service="relay"}': '0+50x40',
+      'tidemark_auth_refused_total{tidemark_service="fold-worker"}': '0+50x40',
+    },
+    quiet: 16,
+    firing: 35,
+  })),
   {
     alert: 'TidemarkSettingsRefused',
     series: { 'tidemark_ingest_settings_loads_total{result="unreadable"}': '1+12x5 61x20' },
