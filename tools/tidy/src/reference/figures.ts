@@ -131,10 +131,12 @@ function fillCell(cell: string, row: Row): string {
 }
 
 function summary(figures: Figures): string {
-  const batches = (row: string): string[] => [
-    `${format(read(figures['whole-path'], row, 'rate'))} events a second`,
-    `${compareRate(read(figures['whole-path'], row, 'ofTable'))} than a plain table`,
-  ];
+  const batches = (store: string): string[] => {
+    const measured = figures['whole-path'];
+    const rate = read(measured, store, 'rate');
+    const ratio = read(measured, store, 'cpuUs') / read(measured, `The ${store} table with a total`, 'cpuUs');
+    return [`${format(rate)} events a second`, `${format(ratio)} x the CPU of a plain table`];
+  };
   const steady = (store: string): string[] => {
     const row = `Tidemark on ${store}`;
     const cpuUs = read(figures.steady, row, 'cpuUs');
@@ -187,10 +189,6 @@ function steadyUnits({ 'dynamodb-costs': costs }: Figures): string {
 function caption(sources: readonly Measurement[], note = ''): string {
   const list = (field: 'version' | 'machine'): string => [...new Set(sources.map((one) => one[field]))].join(' and ');
   return wrap(`Measured with Tidemark ${list('version')} on ${list('machine')}. ${note}`);
-}
-
-function compareRate(ratio: number): string {
-  return ratio < 1 ? `${format(1 / ratio)} x slower` : `${format(ratio)} x faster`;
 }
 
 function read({ rows }: Measurement, row: string, field: string): number {
