@@ -20,7 +20,7 @@ spec:
           securityContext: { runAsNonRoot: true, runAsUser: 1000, seccompProfile: { type: RuntimeDefault } }
           containers:
             - name: invoice
-              image: tidemark-relay:0.9.2
+              image: tidemark-relay:0.10.0-dev
               command: [tidemark, invoice, calls, usage, 's3://billing/invoices', --by=customer, --month=last, --json]
               args: ['--relay=http://tidemark-relay:8787', '--fold=http://tidemark-fold-worker:8789']
               # It has TIDEMARK_TOKEN, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
