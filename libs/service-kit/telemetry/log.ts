@@ -1,4 +1,3 @@
-import type { LoggerService } from '@nestjs/common';
 import { type Logger, type LoggerOptions, pino } from 'pino';
 import { contextFields } from './tracing.ts';
 
@@ -32,36 +31,4 @@ function dropLinesThatNobodyReads(): void {
   // share one standard output.
   const isHeard = process.stdout.listeners('error').some(({ name }) => name === ignoreBrokenPipe.name);
   if (!isHeard) process.stdout.on('error', ignoreBrokenPipe);
-}
-
-/**
- * Logs Nest's messages at debug level, because they are about how Nest starts. Its warnings and errors keep their
- * level.
- */
-export class NestLog implements LoggerService {
-  readonly #log: Logger;
-
-  constructor(log: Logger) {
-    this.#log = log;
-  }
-
-  log(message: unknown): void {
-    this.#log.debug(String(message));
-  }
-
-  verbose(message: unknown): void {
-    this.#log.trace(String(message));
-  }
-
-  debug(message: unknown): void {
-    this.#log.debug(String(message));
-  }
-
-  warn(message: unknown): void {
-    this.#log.warn(String(message));
-  }
-
-  error(message: unknown): void {
-    this.#log.error(String(message));
-  }
 }
