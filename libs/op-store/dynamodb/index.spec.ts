@@ -1,15 +1,11 @@
 import { createServer, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { SeededRandom } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { someOps } from '../testing/index.ts';
 import { connectDynamodb, connectDynamodbLog, type DynamodbOptions } from './index.ts';
-import { SleptTime, SPEC_AWS, specTables } from '../testing/dynamodb/store.ts';
+import { randomForServer, SleptTime, SPEC_AWS, specTables } from '../testing/dynamodb/store.ts';
 
 const dynamodbTest = serverTests('dynamodb');
-
-/** No two may make the same tokens. */
-let opened = 0;
 
 function options(endpoint: string, tables: Pick<DynamodbOptions, 'opsTable' | 'registryTable'>): DynamodbOptions {
   const time = new SleptTime();
@@ -23,7 +19,7 @@ function options(endpoint: string, tables: Pick<DynamodbOptions, 'opsTable' | 'r
       sleep: (ms, signal) =>
         ms >= 15_000 ? new Promise((resolve) => signal?.addEventListener('abort', () => resolve())) : time.sleep(ms),
     },
-    random: new SeededRandom(++opened),
+    random: randomForServer(),
     log: { info: () => {}, warn: () => {} },
     metrics: { round: () => {}, hole: () => {}, collision: () => {} },
   };

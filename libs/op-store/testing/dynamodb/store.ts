@@ -1,4 +1,4 @@
-import { randomUUID } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import {
   type AttributeValue,
@@ -9,7 +9,7 @@ import {
   GetItemCommand,
 } from '@aws-sdk/client-dynamodb';
 import type { DynamoClient, DynamoCommand, SendOptions } from '@tidemark/driver/dynamodb';
-import type { Clock, Sleeper } from '@tidemark/kernel';
+import type { Clock, Random, Sleeper } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { type Op, claimSeq } from '@tidemark/wire';
@@ -124,8 +124,16 @@ export interface OpenedStore {
   collisions: number;
 }
 
-/** Tokens of transactions are the server's: no two handles may make the same ones. */
 let handles = 0;
+
+/**
+ * Has seeded delays, but bytes that never repeat. The bytes become the tokens of transactions, which a server remembers
+ * for ten minutes, also those of other spec files and runs.
+ */
+export function randomForServer(): Random {
+  const seeded = new SeededRandom(++handles);
+  return { fraction: () => seeded.fraction(), bytes: (count) => randomBytes(count) };
+}
 
 /** Tables of its own in a stand-in, with whatever is opened on them. */
 export class SpecStore {
@@ -155,7 +163,7 @@ export class SpecStore {
       table: this.tables.opsTable,
       clock: time,
       sleeper: time,
-      random: new SeededRandom(++handles),
+      random: randomForServer(),
       log: {
         info: (fields, message) => void opened.logged.push({ level: 'info', fields, message }),
         warn: (fields, message) => void opened.logged.push({ level: 'warn', fields, message }),
