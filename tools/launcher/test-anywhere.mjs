@@ -6,6 +6,7 @@ import { mkdirSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { OwnFolder } from '../services/src/own-folder.ts';
+import { isolated } from './isolated.mjs';
 import { root } from './paths.mjs';
 import { Problem, complain, say } from './terminal.mjs';
 
@@ -23,8 +24,7 @@ const env = {
   // A new user has no sample data.
   TIDEMARK_REQUIRE_DATA: '',
 };
-/** The services refuse the variables of tests. */
-const userEnv = Object.fromEntries(Object.entries(env).filter(([name]) => !name.startsWith('TIDEMARK_')));
+const userEnv = isolated(env, { forService: true });
 
 async function run(command, options = {}) {
   say(`$ ${command.join(' ')}`);

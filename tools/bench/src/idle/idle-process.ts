@@ -40,10 +40,8 @@ export class IdleProcess {
     await (relayBuilt ??= bundle('apps/relay') as Promise<unknown>);
     const entry = path.join(root, 'dist/apps/relay/main.js');
     const { isolated } = await import(path.join(root, 'tools/launcher/isolated.mjs'));
-    const harmless: NodeJS.ProcessEnv = isolated(process.env, { keepsAws: true });
-    // `isolated` keeps the variables of tests, such as TIDEMARK_CACHE, which the relay would refuse.
-    const inherited = Object.entries(harmless).filter(([name]) => !name.startsWith('TIDEMARK_'));
-    return IdleProcess.#start([entry], Object.fromEntries(inherited), { RELAY_INTAKE: 'off', ...more });
+    const inherited: NodeJS.ProcessEnv = isolated(process.env, { keepsAws: true, forService: true });
+    return IdleProcess.#start([entry], inherited, { RELAY_INTAKE: 'off', ...more });
   }
 
   static async #start(args: string[], inherited: NodeJS.ProcessEnv, more: NodeJS.ProcessEnv): Promise<IdleProcess> {

@@ -82,6 +82,11 @@ test('tests and benchmarks get neither the AWS credentials nor the settings of t
   });
 });
 
+test('a service does not get the variables of tests either, because it would refuse them', () => {
+  const call = `isolated({ TIDEMARK_CACHE: '/cache', LANG: 'C' }, { forService: true })`;
+  expect(callLauncher('linux', 'isolated.mjs', call, {})).toEqual({ LANG: 'C', AWS_EC2_METADATA_DISABLED: 'true' });
+});
+
 test('Jest without the launcher also drops the variables that lead to the data of a user', () => {
   const names = ['DATABASE_URL', 'DATABASE_URL_FILE', 'PGHOST', 'NATS_URL', 'TIDEMARK_CONTEXT', 'DYNAMODB_ENDPOINT'];
   const script = `require('./tools/launcher/jest-environment.cjs'); JSON.stringify(process.env)`;
