@@ -1,5 +1,6 @@
 import { createInterface } from 'node:readline';
 import { BillingError, FailedWait } from '@tidemark/billing/error';
+import { hideTokens } from './tokens.ts';
 
 export { shortened } from '@tidemark/kernel/shortened';
 
@@ -73,7 +74,8 @@ function print(stream: NodeJS.WriteStream, lines: readonly string[]): void {
 /** Results go to standard output, everything else to standard error. */
 export const say = (line: string): void => print(process.stdout, [line]);
 export const sayAll = (lines: readonly string[]): void => print(process.stdout, lines);
-export const complain = (line: string): void => print(process.stderr, [line]);
+/** Messages quote arguments and end up in logs, so a token that was given as some other value is hidden. */
+export const complain = (line: string): void => print(process.stderr, [hideTokens(line)]);
 
 /** Prints lines of a file format. Control characters are escaped only on a terminal. */
 export function sayRaw(lines: readonly string[], lineEnd: string): void {
