@@ -47,6 +47,7 @@ export const invoice: Command = {
   refusesRepeats: true,
   options: {
     'month MONTH': "the period, in the total's zone: a month such as 2026-04, or last",
+    'day N': 'with --month: the period begins on this day, or on the last day of a shorter month; default 1',
     'from TIME': 'instead of --month: the start of the period, such as 2026-03-17',
     'to TIME': 'its end, exclusive',
     'by LIST': 'group by these fields, first the one that says who pays; default: as in the last invoice',
@@ -66,6 +67,7 @@ export const invoice: Command = {
     'If the usage may be incomplete, nothing is saved or printed. It needs read and observe. Examples:',
     '  tidemark invoice calls usage invoices --by customer --month 2026-04 --first',
     '  tidemark invoice calls usage s3://billing/invoices --by customer --month last --json',
+    '  tidemark invoice calls usage invoices --by customer --month last --day 17',
     '  tidemark invoice calls usage --by customer --from 2026-04-06 --to 2026-04-13 --dry-run',
   ],
   run,
