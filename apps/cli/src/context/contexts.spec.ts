@@ -54,7 +54,7 @@ describe('a token in place of its source', () => {
   });
 
   test.each([
-    ['token-file', `/home/me/${TOKEN}`],
+    ['token-file', `/etc/${TOKEN}`],
     ['token-env', TOKEN],
     ['token-env', JWT],
     ['token-command', TOKEN],
