@@ -3,18 +3,35 @@ import { Readable, Transform } from 'node:stream';
 import * as zlib from 'node:zlib';
 import { Fault } from '@tidemark/kernel';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { bodyBytesMax, bodyTooLarge, type HttpLoad } from './http-load.ts';
+import { BodyBuffer } from './body-buffer.ts';
+import { bodyBytesMax, bodyTooLarge, type HttpLoad, isRead } from './http-load.ts';
 
 /**
  * Fastify caches which content types match an expression, but parses the type of each request that only '*' matches.
  */
 const EVERY_TYPE = /^/;
 
+/** Replaces Fastify's reader, which keeps a Buffer for each chunk of a body. */
 export function readBodiesAsBytes(fastify: FastifyInstance): void {
   fastify.removeAllContentTypeParsers();
-  for (const type of [EVERY_TYPE, '*']) {
-    fastify.addContentTypeParser(type, { parseAs: 'buffer' }, (_request, body, done) => done(null, body));
-  }
+  for (const type of [EVERY_TYPE, '*']) fastify.addContentTypeParser(type, readBody);
+}
+
+/** It checks no size: `reserveBody` has limited a Content-Length, and `countBodies` limits all other bodies. */
+function readBody(
+  request: FastifyRequest,
+  payload: Readable,
+  done: (fault: Fault | null, body?: Buffer) => void,
+): void {
+  const declared = payload === request.raw ? request.headers['content-length'] : undefined;
+  const body = new BodyBuffer(Number(declared ?? bodyBytesMax(request)));
+  const add = (chunk: Buffer): void => body.add(chunk);
+  const end = (error?: Error): void => {
+    payload.off('data', add).off('end', end).off('error', end);
+    if (error === undefined) done(null, body.take());
+    else done(error instanceof Fault ? error : new Fault('malformed', 'invalid request body'));
+  };
+  payload.on('data', add).on('end', end).on('error', end).resume();
 }
 
 /** The body of a request as bytes; empty when it has none. */
@@ -64,15 +81,19 @@ export function countBodies(fastify: FastifyInstance, load: HttpLoad): void {
   fastify.addHook('preParsing', (request, reply, payload, done) => {
     load.awaitBody(request, reply);
     const coding = codingOf(request);
+    // No route reads the body of a GET, so its chunks would stay in memory for as long as a long poll waits.
+    if (isRead(request.raw)) return done(null, hasBody(request) ? payload.resume() : payload);
     if (coding === null && request.headers['transfer-encoding'] === undefined) return done(null, payload);
     const rules = {
       bytesMax: bodyBytesMax(request),
       take: (bytes: number) => load.holdBody(request, reply, bytes),
-      tooLarge: () => bodyTooLarge(request, coding !== null),
+      tooLarge: (isInflated: boolean) => bodyTooLarge(request, isInflated),
     };
     done(null, coding === null ? counted(request.raw, rules) : inflated(request.raw, coding, rules));
   });
 }
+
+const hasBody = ({ headers }: FastifyRequest): boolean => 'content-length' in headers || 'transfer-encoding' in headers;
 
 /** Requests that got a 100 Continue. */
 const continued = new WeakSet<IncomingMessage>();
@@ -163,7 +184,7 @@ interface BodyRules {
   /** Called with the size of each piece before it is passed on; may throw. */
   readonly take: (bytes: number) => void;
   /** The fault for a larger body. */
-  readonly tooLarge: () => Fault;
+  readonly tooLarge: (isInflated: boolean) => Fault;
 }
 
 /**
@@ -174,23 +195,38 @@ interface BodyRules {
 function inflated(raw: IncomingMessage, coding: string, rules: BodyRules): Readable {
   const decoder = DECODERS.get(coding.toLowerCase())!();
   let receivedBytes = 0;
-  raw.on('data', (chunk: Buffer) => (receivedBytes += chunk.length));
+  raw.on('data', (chunk: Buffer) => {
+    receivedBytes += chunk.length;
+    if (receivedBytes > rules.bytesMax && !decoder.destroyed) decoder.destroy(rules.tooLarge(false));
+  });
   const cut = () => raw.complete || decoder.destroy(corrupt(coding));
   const refused = (thrown: Error) => void (thrown instanceof Fault && decoder.destroy(thrown));
   raw.once('close', cut).on('error', refused);
   // The reader gets the error. Until there is one, it must not be unhandled.
   decoder.on('error', () => {});
-  raw.pipe(decoder);
+  const input = joinChunks();
+  raw.pipe(input).pipe(decoder);
   /** A decoder stops at the end of its format and ignores what follows. */
   const wasAll = () => raw.readableEnded && decoder.bytesWritten === receivedBytes;
   const pieces = Readable.from(piecesOf(decoder, coding, wasAll, rules), { objectMode: false });
   pieces.once('close', () => {
     raw.off('close', cut).off('error', refused);
-    raw.unpipe(decoder);
+    raw.unpipe(input);
     decoder.destroy();
   });
-  // Fastify compares this with the Content-Length.
-  return Object.defineProperty(pieces, 'receivedEncodedLength', { get: () => receivedBytes });
+  return pieces;
+}
+
+/** Joins small chunks, because tens of thousands of them would otherwise queue up in front of a decoder. */
+function joinChunks(): Transform {
+  const joined = new BodyBuffer(CHUNK_BYTES);
+  return new Transform({
+    transform(chunk: Buffer, _encoding, done) {
+      joined.add(chunk);
+      done(null, joined.length < CHUNK_BYTES ? undefined : joined.take());
+    },
+    flush: (done) => done(null, joined.take()),
+  });
 }
 
 async function* piecesOf(
@@ -203,7 +239,7 @@ async function* piecesOf(
     let bytes = 0;
     for await (const piece of decoder as AsyncIterable<Buffer>) {
       bytes += piece.length;
-      if (bytes > bytesMax) throw tooLarge();
+      if (bytes > bytesMax) throw tooLarge(true);
       take(piece.length);
       yield piece;
     }
@@ -226,7 +262,7 @@ function counted(raw: IncomingMessage, { bytesMax, take, tooLarge }: BodyRules):
     transform(piece: Buffer, _encoding, done) {
       try {
         bytes += piece.length;
-        if (bytes > bytesMax) throw tooLarge();
+        if (bytes > bytesMax) throw tooLarge(false);
         take(piece.length);
         done(null, piece);
       } catch (thrown) {

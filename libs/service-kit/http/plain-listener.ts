@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import type { IncomingMessage, Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { BodyBuffer } from './body-buffer.ts';
 import type { HttpResponse } from './response.ts';
 import { clientErrorHandler, HTTP_BOUNDS, httpServer, Traffic } from './http-server.ts';
 import type { Address } from '../settings/settings.ts';
@@ -32,14 +33,14 @@ export async function listenPlainly(
   const traffic = new Traffic();
   const server = httpServer(
     (request, response) => {
-      const chunks: Buffer[] = [];
+      const received = new BodyBuffer(bodyBytesMax);
       let bytes = 0;
       request.on('data', (chunk: Buffer) => {
         bytes += chunk.length;
-        if (bytes <= bodyBytesMax) chunks.push(chunk);
+        if (bytes <= bodyBytesMax) received.add(chunk);
       });
       request.once('end', () => {
-        answer(request, bytes > bodyBytesMax ? null : Buffer.concat(chunks)).then(
+        answer(request, bytes > bodyBytesMax ? null : received.take()).then(
           ({ status, body, contentType = 'application/json', headers }) => {
             const type = body === '' ? {} : { 'content-type': contentType };
             response.writeHead(status, { 'x-request-id': randomUUID(), ...type, ...headers }).end(body);
