@@ -99,6 +99,25 @@ test('FLD-4: a finished shard that is still listed is not read again after a res
   expect(next.heads.size).toBe(0);
 });
 
+test.each([
+  ['after its checkpoint', 1],
+  ['at all', 0],
+])('FLD-4: a closed shard with no records %s ends without an iterator, and its child is read', async (_, records) => {
+  const { rig, worker } = await started((rig) => {
+    const parent = rig.streams.shard('parent');
+    if (records > 0) rig.streams.append(parent, 's', 1n);
+  });
+  await rig.pass(5000);
+  worker.die();
+  rig.streams.hasIteratorAtEnd = false;
+  rig.streams.shards.get('parent')!.isClosed = true;
+  rig.streams.append(rig.streams.shard('child', 'parent'), 't', 1n);
+  const next = rig.start({ censusMs: 0 });
+  await rig.pass(60_000);
+  expect(next.heads).toEqual(new Map([['t', 1n]]));
+  expect(rig.shardRow('parent')).toMatchObject({ checkpoint: { S: 'SHARD_END' } });
+});
+
 test('FLD-4: empty pages are not the end, and lead on', async () => {
   const { rig, worker } = await started((rig) => {
     const shard = rig.streams.shard('a');

@@ -63,7 +63,7 @@ const LOG_OLD_EVERY_MS = 600_000;
  *                      ▲            │
  *                      └─ expired ──┘   AFTER_SEQUENCE_NUMBER of the last record that was read
  *
- * Only a page without a next iterator is the end: pages may be empty, and sequence number ranges are ignored (FLD-4).
+ * Only a response without an iterator is the end: pages may be empty, and sequence number ranges are ignored (FLD-4).
  * Sequence numbers are passed on unchanged and never compared. When records were trimmed before they were read, a
  * census is requested before anything else is read.
  */
@@ -103,6 +103,7 @@ export class ShardReader {
   async step(signal: AbortSignal): Promise<ShardStep | null> {
     try {
       this.#iterator ??= await this.#open(signal);
+      if (this.#iterator === null) return this.#end([], 'ended');
       const { Records = [], NextShardIterator } = await this.#page(this.#iterator, signal);
       this.#attempt = 0;
       this.#isCensusRequested = false;
@@ -125,7 +126,8 @@ export class ShardReader {
     return this.#end([], 'vanished');
   }
 
-  async #open(signal: AbortSignal): Promise<string> {
+  /** Returns null at the end of a closed shard, for which DynamoDB may give no iterator. */
+  async #open(signal: AbortSignal): Promise<string | null> {
     if (this.#at === TRIM_HORIZON) await this.#checkTrimmed();
     const from =
       this.#at === TRIM_HORIZON
@@ -133,8 +135,7 @@ export class ShardReader {
         : { ShardIteratorType: 'AFTER_SEQUENCE_NUMBER' as const, SequenceNumber: this.#at };
     const command = new GetShardIteratorCommand({ StreamArn: this.#arn, ShardId: this.#shardId, ...from });
     const { ShardIterator } = await this.#parts.streams.send(command, { abortSignal: signal });
-    if (ShardIterator === undefined) throw new Error(`shard ${this.#shardId}: no iterator`);
-    return ShardIterator;
+    return ShardIterator ?? null;
   }
 
   /** Reading from the oldest record does not report older ones that were trimmed. */

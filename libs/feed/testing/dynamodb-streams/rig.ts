@@ -185,6 +185,8 @@ export class SpecStreams extends SpecSdk {
   #sequences = 10n ** 20n;
   shardsPerPage = 100;
   recordsPerPage = 1000;
+  /** Whether GetShardIterator gives an iterator at the end of a closed shard. */
+  hasIteratorAtEnd = true;
 
   constructor(clock: Clock) {
     super();
@@ -252,13 +254,18 @@ export class SpecStreams extends SpecSdk {
     return from + page.length < listed.length ? { Shards, LastEvaluatedShardId: page.at(-1)?.id } : { Shards };
   }
 
-  #iterator({ ShardId, ShardIteratorType, SequenceNumber }: SpecCall['input']): string {
+  #iterator({ ShardId, ShardIteratorType, SequenceNumber }: SpecCall['input']): string | undefined {
     const shard = this.#there(ShardId);
-    if (ShardIteratorType === 'TRIM_HORIZON') return this.#made(shard.id, shard.trimmed, 0);
+    if (ShardIteratorType === 'TRIM_HORIZON') return this.#iteratorAt(shard, shard.trimmed);
     const index = shard.records.findIndex(({ sequence }) => sequence === SequenceNumber);
     if (index < 0) throw awsError('ValidationException', 'Invalid SequenceNumber');
     if (index < shard.trimmed) throw awsError('TrimmedDataAccessException');
-    return this.#made(shard.id, index + 1, 0);
+    return this.#iteratorAt(shard, index + 1);
+  }
+
+  #iteratorAt({ id, isClosed, records }: SpecShard, index: number): string | undefined {
+    const isEnd = isClosed && index === records.length;
+    return isEnd && !this.hasIteratorAtEnd ? undefined : this.#made(id, index, 0);
   }
 
   #made(id: string, index: number, empty: number): string {

@@ -10,7 +10,7 @@ const RECORDS_MAX = 1000;
 const READERS_MAX = 2;
 const READERS_WINDOW_MS = 1000;
 
-/** Names a place in a shard, for a while. */
+/** Names a place in a shard, for a while. At the end of a closed shard there may be no iterator. */
 export function getShardIterator(streams: StreamsState, request: Request, input: GetShardIteratorCommandInput): void {
   streams.limit();
   const { StreamArn, ShardId, ShardIteratorType } = input;
@@ -19,6 +19,10 @@ export function getShardIterator(streams: StreamsState, request: Request, input:
   // The service may look now, or when the iterator is used.
   if (position < shard.begin && streams.dynamo.scheduler.choices.pick(2) === 0) throw trimmed(streams);
   if (ShardIteratorType === 'LATEST') streams.wrong(`FLD-4: ${request.from} begins ${shard.id} at LATEST`);
+  if (!shard.isOpen && position === shard.end && streams.dynamo.misfortune(streams.weather.noIterator)) {
+    shard.isFinished = true;
+    return request.reply(output({}));
+  }
   const madeMs = streams.dynamo.scheduler.nowMs;
   request.reply(output({ ShardIterator: written({ arn: StreamArn as string, shard: shard.id, position, madeMs }) }));
 }

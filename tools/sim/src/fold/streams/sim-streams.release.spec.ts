@@ -273,6 +273,19 @@ test('a stream that is enabled again has a new name, and nothing of the time bet
   expect([keys(Records), NextShardIterator]).toEqual([[1], undefined]);
 });
 
+test('only the end of a closed shard may have no iterator', async () => {
+  const subject = new Subject({ noIterator: 1 });
+  await subject.put(1);
+  await subject.wait(100);
+  const { ShardId } = (await subject.shards())[0]!;
+  const [record] = await subject.drain(ShardId);
+  const atEnd = () => subject.iterator(ShardId, 'AFTER_SEQUENCE_NUMBER', record!.dynamodb.SequenceNumber);
+  expect(await atEnd()).toBeDefined();
+  subject.streams.disable();
+  expect(await atEnd()).toBeUndefined();
+  expect(keys(await subject.drain(ShardId))).toEqual([1]);
+});
+
 test('the third reader of a shard within a second is refused, and readers take over from each other', async () => {
   const subject = new Subject();
   await subject.put(1);

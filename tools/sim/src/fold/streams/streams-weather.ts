@@ -17,6 +17,8 @@ export interface StreamsWeather {
   readonly partialPage: number;
   /** A shard that was read to its end says so one empty page later. */
   readonly lateEnd: number;
+  /** Share of GetShardIterator calls at the end of a closed shard that get no iterator. */
+  readonly noIterator: number;
   /** Share of calls that are answered LimitExceededException. */
   readonly limited: number;
   /** Until a new shard, and the end of a closed one, are listed. */
@@ -39,6 +41,7 @@ export const calmStreams: StreamsWeather = {
   emptyPage: 0,
   partialPage: 0,
   lateEnd: 0,
+  noIterator: 0,
   limited: 0,
   listMs: [0, 0],
   omitted: 0,
@@ -54,6 +57,7 @@ export const stormyStreams: StreamsWeather = {
   emptyPage: 0.2,
   partialPage: 0.3,
   lateEnd: 0.5,
+  noIterator: 0.5,
   limited: 0.03,
   listMs: [0, 10_000],
   omitted: 0.1,
