@@ -18,7 +18,17 @@ export type Records =
   /** The records come in the order of the body, and each is cut out on demand. */
   | { readonly kind: 'batch'; readonly records: Iterable<RawRecord> };
 
-export type Decoded = Records | { readonly kind: 'refused'; readonly status: number; readonly error: string };
+export type Decoded = Records | RefusedBody;
+
+export interface RefusedBody {
+  readonly kind: 'refused';
+  readonly status: number;
+  readonly error: string;
+  /** The body is text that may contain records, but it cannot be split into them. */
+  readonly isBroken?: true;
+}
+
+export const brokenBody = (error: string): RefusedBody => ({ kind: 'refused', status: 400, error, isBroken: true });
 
 /**
  * Finds the records of a body. A JSON body that is not a single valid document is refused as a whole, before any of its
@@ -35,7 +45,7 @@ export function decode(format: BodyFormat, body: Uint8Array): Decoded {
     return format === 'ndjson' ? decodeLines(body) : decodeJson(readText(body));
   } catch (thrown) {
     if (!(thrown instanceof Fault)) throw thrown;
-    return { kind: 'refused', status: 400, error: thrown.message };
+    return brokenBody(thrown.message);
   }
 }
 
@@ -54,7 +64,7 @@ function decodeJson(text: string): Decoded {
   try {
     return { kind: 'batch', records: recordsOf(splitJsonArray(text)) };
   } catch (thrown) {
-    if (holdsSeveral(text, thrown)) return { kind: 'refused', status: 400, error: SEVERAL_DOCUMENTS };
+    if (holdsSeveral(text, thrown)) return brokenBody(SEVERAL_DOCUMENTS);
     throw thrown;
   }
 }

@@ -1,6 +1,8 @@
 import { hash } from 'node:crypto';
+import { gzipSync } from 'node:zlib';
+import type { SenderFormat } from '@tidemark/tables';
 import { encodeEvent } from '@tidemark/wire';
-import { fixedTables } from '../tables.ts';
+import { type TableSettings, fixedTables } from '../tables.ts';
 import { githubHeaders, senderTable } from '../testing/index.ts';
 import { IngestWorld, ndjson } from '../testing/world.ts';
 
@@ -157,5 +159,70 @@ describe('a duplicate with other content', () => {
     now = fixedTables({ '0': [tableBy('body', 'order')] });
     expect(await deliver('a', 'created')).toMatchObject(DUPLICATE);
     expect(await rejects()).toEqual([]);
+  });
+});
+
+describe('a body that is refused as a whole', () => {
+  const BROKEN = '[{"event_id":"a"},{"event_id":"b","n":NaN}]';
+  const JSON_TYPE = 'application/json';
+  const serve = (format: SenderFormat, keeping: Partial<TableSettings> = { rejects: 'kept' }) => {
+    world = new IngestWorld({ tables: fixedTables({ '0': [{ ...senderTable('t', format), ...keeping }] }) });
+  };
+
+  test.each<[string, SenderFormat, string, string | Buffer]>([
+    ['an array with NaN', 'json', JSON_TYPE, BROKEN],
+    ['an array that is cut off', 'json', JSON_TYPE, '[{"event_id":"a"},'],
+    ['two arrays', 'json', JSON_TYPE, '[{"event_id":"a"}][{"event_id":"b"}]'],
+    ['a text in Latin-1', 'json', JSON_TYPE, Buffer.from('[{"event_id":"é"}]', 'latin1')],
+    ['NDJSON with a record on two lines', 'json', 'application/x-ndjson', '{"event_id":\n"a"}'],
+    ['an array that is sent as NDJSON', 'json', 'application/x-ndjson', '[{"event_id":"a"}]'],
+    ['a batch of CloudEvents with NaN', 'cloudevents', 'application/cloudevents-batch+json', BROKEN],
+  ])('%s gets a 400, and is one reject however often it is sent', async (_, format, type, body) => {
+    serve(format);
+    const response = await send(body, type);
+    expect(response).toMatchObject({ status: 400, headers: { 'Tidemark-Outcome': 'not-done' } });
+    expect(await send(body, type)).toEqual(response);
+    expect(await rejects()).toMatchObject([{ text: body.toString(), error: response.body.error }]);
+    expect(await eventsOf('t')).toEqual([]);
+  });
+
+  test('a large one still gets a 400, and its beginning is kept', async () => {
+    serve('json');
+    const body = BROKEN + ' '.repeat(400_000);
+    expect((await send(body)).status).toBe(400);
+    const [reject] = await rejects();
+    expect(reject).toMatchObject({ text: expect.stringContaining(BROKEN), bytes: body.length });
+    expect(reject!.text.length).toBeLessThan(300_000);
+  });
+
+  test.each(['full', 'unknown'] as const)('the status is 503 if the publish of its reject ends as %s', async (end) => {
+    serve('json');
+    world.endPublish(1, end);
+    expect((await send(BROKEN)).status).toBe(503);
+    await world.time.advance(31_000);
+    expect((await send(BROKEN)).status).toBe(400);
+    expect(await rejects()).toHaveLength(1);
+  });
+
+  test.each<[string, SenderFormat, string | Buffer]>([
+    ['a broken envelope of Segment', 'segment', `{'writeKey':'the-token',"batch":${BROKEN}}`],
+    ['an envelope that is not UTF-8', 'segment', Buffer.from('{writeKey:"the-token","batch":["é"]}', 'latin1')],
+    ['UTF-16', 'json', Buffer.from('\uFEFF[{"writeKey":"the-token"}]', 'utf16le')],
+    ['gzip without its header', 'json', gzipSync('[{"writeKey":"the-token"}]')],
+    ['a whole envelope for another format', 'json', '{"writeKey":"the-token","batch":[]}'],
+  ])('SND-5: %s is not kept, because it may have a write key', async (_, format, body) => {
+    serve(format);
+    expect((await send(body)).status).toBe(400);
+    expect(await world.queued()).toEqual([]);
+  });
+
+  test('nothing is kept of an empty body, on /v1/ingest, or in a table without totals', async () => {
+    serve('json');
+    expect((await send(' ')).status).toBe(400);
+    expect((await world.post(BROKEN, { table: 't' })).status).toBe(400);
+    expect(await world.queued()).toEqual([]);
+    serve('json', {});
+    expect((await send(BROKEN)).status).toBe(400);
+    expect(await world.queued()).toEqual([]);
   });
 });

@@ -43,6 +43,10 @@ test('the commands for Kubernetes name services and labels of the chart', () => 
   for (const label of found(commands, /--selector (\S+)/g)) expect(installed).toContain(label.replace('=', ': '));
 });
 
+const requests = (method: string, route: string, status: number): string =>
+  `tidemark_http_request_seconds_count{method="${method}",route="${route}",status="${status}"}`;
+const SENDERS = '/v1/in/:tenant/:table';
+
 /** One sample a minute. `quiet` and `firing`: minutes. */
 const TIMES: readonly { alert: string; series: Record<string, string>; quiet: number; firing: number }[] = [
   { alert: 'TidemarkDown', series: { 'up{job="tidemark"}': '1 0 1 0x9' }, quiet: 4, firing: 5 },
@@ -174,6 +178,32 @@ const TIMES: readonly { alert: string; series: Record<string, string>; quiet: nu
     quiet: 16,
     firing: 35,
   })),
+  // The first refusal alerts at once, and for an hour.
+  ...[400, 413, 415].map((status) => ({
+    alert: 'TidemarkBatchesRefused',
+    series: { [requests('POST', SENDERS, status)]: '_x8 1x99' },
+    quiet: 69,
+    firing: 8,
+  })),
+  // A later refusal alerts too. Handshakes, other statuses and `/v1/ingest` do not.
+  {
+    alert: 'TidemarkBatchesRefused',
+    series: {
+      [requests('POST', `${SENDERS}/v1/batch`, 400)]: '1x99 2x9',
+      [requests('OPTIONS', SENDERS, 400)]: '0+1x109',
+      [requests('POST', SENDERS, 401)]: '0+1x109',
+      [requests('POST', '/v1/ingest', 400)]: '0+1x109',
+    },
+    quiet: 99,
+    firing: 100,
+  },
+  // The count is the same before and after a restart.
+  {
+    alert: 'TidemarkBatchesRefused',
+    series: { [requests('POST', SENDERS, 400)]: '1x109', process_start_time_seconds: '0x99 5990x9' },
+    quiet: 99,
+    firing: 100,
+  },
   {
     alert: 'TidemarkSettingsRefused',
     series: { 'tidemark_ingest_settings_loads_total{result="unreadable"}': '1+12x5 61x20' },
