@@ -17,7 +17,7 @@ export function readBodiesAsBytes(fastify: FastifyInstance): void {
   for (const type of [EVERY_TYPE, '*']) fastify.addContentTypeParser(type, readBody);
 }
 
-/** It checks no size: `reserveBody` has limited a Content-Length, and `countBodies` limits all other bodies. */
+/** It has no size limit: `reserveBody` has limited a Content-Length, and `countBodies` limits all other bodies. */
 function readBody(
   request: FastifyRequest,
   payload: Readable,
@@ -28,7 +28,8 @@ function readBody(
   const add = (chunk: Buffer): void => body.add(chunk);
   const end = (error?: Error): void => {
     payload.off('data', add).off('end', end).off('error', end);
-    if (error === undefined) done(null, body.take());
+    const isWhole = declared === undefined || Number(declared) === body.length;
+    if (error === undefined && isWhole) done(null, body.take());
     else done(error instanceof Fault ? error : new Fault('malformed', 'invalid request body'));
   };
   payload.on('data', add).on('end', end).on('error', end).resume();

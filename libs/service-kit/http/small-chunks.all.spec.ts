@@ -1,7 +1,9 @@
 import { IncomingMessage } from 'node:http';
+import { setImmediate } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { gzipSync } from 'node:zlib';
+import { until } from '@tidemark/kernel/testing';
 import { SpecClient, SpecServer } from '../testing/server.ts';
 import { listenPlainly } from './plain-listener.ts';
 import { json } from './response.ts';
@@ -9,36 +11,31 @@ import { json } from './response.ts';
 setFlagsFromString('--expose-gc');
 const collectGarbage = runInNewContext('gc') as () => void;
 
-const BODY_BYTES = 60_000;
+const BODY_BYTES = 10_000;
 const BODY = Buffer.alloc(BODY_BYTES, 'x');
-/** A list of the chunks takes over 100 bytes of the heap for each. */
-const GROWTH_BYTES_MAX = 40 * BODY_BYTES;
-
-function measureHeap(): number {
-  collectGarbage();
-  return process.memoryUsage().heapUsed;
-}
+/** The last chunk may still be referenced by a stream. */
+const CHUNKS_MAX = 1;
 
 const inSingleBytes = (body: Buffer): Buffer =>
   Buffer.from(Array.from(body, (byte) => `1\r\n${String.fromCharCode(byte)}\r\n`).join(''), 'latin1');
 
-/** Sends a body in chunks of one byte. Returns how far the heap has grown when the server parses the last of them. */
+/** Sends a body in chunks of one byte. Returns how many of them are still in memory before the body ends. */
 async function sendInSingleBytes(client: SpecClient, head: string, body: Buffer): Promise<number> {
-  const chunks = inSingleBytes(body);
-  const { promise, resolve } = Promise.withResolvers<number>();
+  const chunks: WeakRef<Buffer>[] = [];
   const { push } = IncomingMessage.prototype;
-  let receivedBytes = 0;
   // A spy of Jest would keep every chunk.
   IncomingMessage.prototype.push = function (chunk: Buffer | null) {
-    receivedBytes += chunk?.length ?? 0;
-    if (receivedBytes === body.length) resolve(measureHeap());
+    if (chunk !== null) chunks.push(new WeakRef(chunk));
     return push.call(this, chunk);
   };
   try {
-    const before = measureHeap();
     client.write(`${head}\r\nHost: x\r\nTransfer-Encoding: chunked\r\nConnection: close\r\n\r\n`);
-    client.write(chunks);
-    return (await promise) - before;
+    client.write(inSingleBytes(body));
+    await until(() => chunks.length === body.length);
+    // A WeakRef keeps its target alive until the current turn of the event loop ends.
+    await setImmediate();
+    collectGarbage();
+    return chunks.filter((chunk) => chunk.deref() !== undefined).length;
   } finally {
     Reflect.deleteProperty(IncomingMessage.prototype, 'push');
     client.write('0\r\n\r\n');
@@ -58,7 +55,7 @@ describe('a service', () => {
     ['the body of a GET that waits', 'GET /slow HTTP/1.1', BODY, '"late"'],
   ])('OPS-4: holds no memory for each chunk of %s', async (_, head, body, response) => {
     const client = server.connect();
-    expect(await sendInSingleBytes(client, head, body)).toBeLessThan(GROWTH_BYTES_MAX);
+    expect(await sendInSingleBytes(client, head, body)).toBeLessThanOrEqual(CHUNKS_MAX);
     server.finish();
     expect(await client.all()).toMatch(new RegExp(`^HTTP/1.1 200 .*${response}$`, 's'));
   });
@@ -67,7 +64,7 @@ describe('a service', () => {
     const body = Buffer.concat(Array<Buffer>(BODY_BYTES).fill(gzipSync('')));
     const head = 'POST /things/a HTTP/1.1\r\nHost: x\r\nContent-Encoding: gzip\r\nTransfer-Encoding: chunked\r\n\r\n';
     const request = [Buffer.from(`${head}${body.length.toString(16)}\r\n`), body, Buffer.from('\r\n0\r\n\r\n')];
-    expect(await server.talk(Buffer.concat(request))).toMatch(/^HTTP\/1.1 413 .*exceeded 120000 bytes"/s);
+    expect(await server.talk(Buffer.concat(request))).toMatch(/^HTTP\/1.1 413 .*exceeded 20000 bytes"/s);
   });
 });
 
@@ -78,7 +75,7 @@ test.each([BODY_BYTES, Infinity])(
     const listener = await listenPlainly({ host: '127.0.0.1', port: 0 }, respond, limit);
     try {
       const client = new SpecClient(Number(new URL(listener.url).port));
-      expect(await sendInSingleBytes(client, 'POST / HTTP/1.1', BODY)).toBeLessThan(GROWTH_BYTES_MAX);
+      expect(await sendInSingleBytes(client, 'POST / HTTP/1.1', BODY)).toBeLessThanOrEqual(CHUNKS_MAX);
       expect(await client.all()).toMatch(/^HTTP\/1.1 200 .*true/s);
     } finally {
       await listener.close();
