@@ -103,7 +103,7 @@ export async function findDocuments(
   return readKind(views, stream, kind, totals, 'page', async (reader, table) => {
     const total = totalOf(table, kind);
     const where = total?.filterOf(filter) ?? filter;
-    const page = await reader.documents(stream, kind, after, limit, undefined, where);
+    const page = await reader.documents(stream, kind, after, limit, undefined, total?.filterByDates(where) ?? where);
     const { documents, next, deletedLamport, mistyped } = page;
     const texts = documents.map((document) => `{${membersOf(stream, document)}}`);
     // Readers drop the explanation of an empty page if a later one finds something, but skipped documents matter.

@@ -31,6 +31,21 @@ test.each<[PeriodUnit, string, string, string]>([
   expect(new Periods(every, zone).startOf(time)).toBe(start);
 });
 
+test.each<[PeriodUnit, string, string, string]>([
+  ['day', 'Europe/Berlin', '2026-03-02T00:00:00+02:00', '2026-03-02T00:00:00+01:00'],
+  ['month', 'Europe/Berlin', '2026-03-01T00:00:00Z', '2026-03-01T00:00:00+01:00'],
+  // Only the current rules skip midnight, and then only the old ones.
+  ['day', 'America/Sao_Paulo', '2018-11-04T00:00:00-03:00', '2018-11-04T01:00:00-02:00'],
+  ['day', 'America/Sao_Paulo', '2019-11-03T01:00:00-02:00', '2019-11-03T00:00:00-03:00'],
+  // The current rules skip the whole day.
+  ['day', 'Pacific/Apia', '2011-12-30T00:00:00-10:00', '2011-12-31T00:00:00+14:00'],
+])('QRY-1: the stored %s in %s with the name %s counts as %s, and a seek finds it', (every, zone, stored, current) => {
+  const periods = new Periods(every, zone);
+  expect(periods.currentNameOf(stored)).toBe(current);
+  const [low, high] = periods.textRange(Date.parse(current), Date.parse(periods.startAfter(current)!));
+  expect([high, stored, low].sort()).toEqual([low, stored, high]);
+});
+
 test('a number counts from 1970 only if it has the digits of seconds or milliseconds', () => {
   const starts = ['1772360100.5', '20260301', '1772360100123456'].map((text) =>
     new Periods('day', 'UTC').startOf(new JsonNumber(text)),

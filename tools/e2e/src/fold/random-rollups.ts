@@ -1,10 +1,11 @@
 /**
  * Two tables get the same random events. One has only a total, and is read page by page as on DynamoDB. The other also
  * has that total's rollups, and totals that only look like them. Random queries must get the same response from both.
+ * In some tables, half of the events are folded with other zone rules, as before an update of Node.
  */
 import { MemoryChangeLog, MemoryFeed } from '@tidemark/feed/testing';
 import { FoldWorker, Queries } from '@tidemark/fold';
-import { MemoryTables, replacing, rest } from '@tidemark/fold/testing';
+import { MemoryTables, replacing, rest, withZoneRules } from '@tidemark/fold/testing';
 import { asFault } from '@tidemark/kernel';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { MemoryOpStore, anOp, writeLayout } from '@tidemark/op-store/testing';
@@ -19,6 +20,14 @@ export const TITLE = 'QRY-9: random queries give the same with and without rollu
 
 /** Their clocks change at midnight, on the first of a month, or by half an hour. */
 const ZONES = ['UTC', 'Europe/Berlin', 'America/Havana', 'America/Asuncion', 'Australia/Lord_Howe', 'Asia/Kathmandu'];
+/** The zone that stands in for the old rules of each zone. Some offsets rise with the update, and others fall. */
+const OLD_RULES: Readonly<Record<string, string>> = {
+  'Europe/Berlin': 'Etc/GMT-1',
+  'America/Havana': 'Etc/GMT+4',
+  'America/Asuncion': 'Etc/GMT+4',
+  'Australia/Lord_Howe': 'Etc/GMT-11',
+  'Asia/Kathmandu': 'Asia/Kolkata',
+};
 const MONTHS = ['2023-10-01', '2026-03-01', '2026-04-01', '2026-10-01', '2026-11-01', '2026-12-01'];
 const CLOCK_CHANGES = ['2026-03-29', '2026-04-05', '2026-10-04', '2026-10-25'];
 const ARRIVALS = ['2026-09-30T23:00:00Z', '2026-10-01T01:00:00Z', '2026-10-25T12:00:00Z', '2026-11-02T00:00:00Z'];
@@ -52,30 +61,36 @@ export async function compareWithRollups(views: Views, seeds: number, queriesPer
   let fromRollups = 0;
   let fromSummaries = 0;
   let warned = 0;
+  let afterUpdate = 0;
   for (let seed = 1; seed <= seeds; seed++) {
     const choices = new Choices(seed);
-    const total = chooseTotal(choices, seed);
-    const tables = await foldTables(views, choices, seed, total);
+    const zone = ZONES[seed % ZONES.length]!;
+    const total = chooseTotal(choices, zone);
+    // Hours and minutes keep their instants, so they would disagree with the days of a rollup.
+    const isByDay = total.by.every((grouping) => typeof grouping === 'string' || grouping.every === 'day');
+    const oldRules = isByDay && zone in OLD_RULES ? choices.maybe(0.75, { [zone]: OLD_RULES[zone]! }) : undefined;
+    const tables = await foldTables(views, choices, seed, total, oldRules);
     for (let nth = 0; nth < queriesPerSeed; nth++) {
       const parameters = chooseParameters(choices, total);
       const claim = choices.maybe(0.1, choices.pick(['acme', 42, ['acme', 'Zoë']]));
       const query = { name: 'usage', parameters, claimOf: claim === undefined ? undefined : () => claim };
-      const asked = { seed, by: total.by, parameters, claim };
+      const asked = { seed, by: total.by, oldRules, parameters, claim };
       const expected = await tables.queryPlain(query);
       const { response, kinds } = await tables.queryWithRollups(query);
       expect({ asked, response }).toEqual({ asked, response: expected });
       if (kinds.some((kind) => kind.includes('--rollup-'))) fromRollups++;
       if (kinds.includes('usage--rollup-all')) fromSummaries++;
       if (response.warnings?.length) warned++;
+      if (oldRules) afterUpdate++;
     }
   }
   expect(fromRollups).toBeGreaterThan(0.2 * seeds * queriesPerSeed);
   expect(fromSummaries).toBeGreaterThan(0.05 * seeds * queriesPerSeed);
+  expect(afterUpdate).toBeGreaterThan(0.1 * seeds * queriesPerSeed);
   expect(warned).toBeGreaterThan(0.2 * seeds * queriesPerSeed);
 }
 
-function chooseTotal(choices: Choices, seed: number): WrittenTotal {
-  const zone = ZONES[seed % ZONES.length]!;
+function chooseTotal(choices: Choices, zone: string): WrittenTotal {
   const time = {
     field: choices.maybe(0.9, 'time'),
     every: choices.pick<PeriodUnit>(['day', 'day', 'hour', 'minute']),
@@ -96,7 +111,13 @@ function chooseTotal(choices: Choices, seed: number): WrittenTotal {
   };
 }
 
-async function foldTables(views: Views, choices: Choices, seed: number, total: WrittenTotal) {
+async function foldTables(
+  views: Views,
+  choices: Choices,
+  seed: number,
+  total: WrittenTotal,
+  oldRules: Readonly<Record<string, string>> = {},
+) {
   const plain = `plain${seed}.events`;
   const rolled = `rolled${seed}.events`;
   const usage = { ...ruleOf('usage', total), own: [{ field: 'customer', claim: 'org' }] };
@@ -119,17 +140,26 @@ async function foldTables(views: Views, choices: Choices, seed: number, total: W
   const shares = Array.from({ length: partitions + 1 }, () =>
     Array.from({ length: 180 / (partitions + 1) }, (_, nth) => chooseEvent(choices, nth)),
   );
+  const sharesByStream = new Map<string, Op[]>();
   for (const table of [plain, rolled]) {
     const streams = [table, ...(partitions > 0 ? await writeLayout(opStore, table, partitions) : [])];
-    for (const [nth, stream] of streams.entries()) {
-      await opStore.append(stream, shares[nth]!);
-      changes.announce(stream, await opStore.head(stream));
-    }
+    for (const [nth, stream] of streams.entries()) sharesByStream.set(stream, shares[nth]!);
   }
   const time = { clock: systemClock, sleeper: systemSleeper, random: new SeededRandom(seed) };
   const feed = new MemoryFeed(changes, systemSleeper);
   const worker = new FoldWorker({ ...time, opStore, views, tables, feed, reducers: [], sweepMs: 0 });
-  await rest(worker);
+  const foldHalf = async (half: 0 | 1): Promise<void> => {
+    for (const [stream, ops] of sharesByStream) {
+      await opStore.append(
+        stream,
+        ops.filter((_, nth) => nth % 2 === half),
+      );
+      changes.announce(stream, await opStore.head(stream));
+    }
+    await rest(worker);
+  };
+  await withZoneRules(oldRules, () => foldHalf(0));
+  await foldHalf(1);
 
   const run = (source: Views, query: TotalQuery): Promise<Response> =>
     new Queries({ views: source, totals: worker.totals })
