@@ -157,8 +157,8 @@ describe('a query', () => {
   it('QRY-2: may have 100,000 rows and no more', () => {
     const total = new Total(aTotal('t', { by: ['user'] }));
     const rows = new Rows(planQuery(total, { by: 'user' }));
-    for (const nth of range(1, 100_000)) rows.add([String(nth)], total.noFigures(), 0);
-    expect(() => rows.add(['0'], total.noFigures(), 0)).toThrow('more than 100,000 rows');
+    for (const nth of range(1, 100_000)) rows.add([String(nth)], total.noFigures(), 0, total);
+    expect(() => rows.add(['0'], total.noFigures(), 0, total)).toThrow('more than 100,000 rows');
   });
 
   it('QRY-7: may match the limit of groups in each stream', async () => {

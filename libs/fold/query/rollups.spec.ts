@@ -5,6 +5,7 @@ import { TableMarks } from '../read/table-marks.ts';
 import { anEvent } from '../testing/rig.ts';
 import { TABLE, TableRig } from '../testing/table-rig.ts';
 import { aTotal, field, replacing, rest } from '../testing/totals.ts';
+import { withZoneRules } from '../testing/zone-rules.ts';
 import { describeTotal, definitionText, withTotals, withoutTotals } from '../totals/revisions.ts';
 import { Total } from '../totals/total.ts';
 import { planQuery } from './plan.ts';
@@ -24,7 +25,12 @@ const MARCH = { from: '2026-03-01', to: '2026-04-01' };
 const ACME = { where: '{"customer":"acme"}' };
 
 /** Each stream gets these records. Their arrivals are on different days, and fall while their seqs rise. */
-async function createTable(totals: TotalRule[], partitions = 0, records: object[] = [{}, { time: '2026-03-18' }]) {
+async function createTable(
+  totals: TotalRule[],
+  partitions = 0,
+  records: object[] = [{}, { time: '2026-03-18' }],
+  zoneRules: Record<string, string> = {},
+) {
   const rig = new TableRig();
   rig.change(1, totals);
   if (partitions > 0) await rig.split(partitions);
@@ -37,9 +43,9 @@ async function createTable(totals: TotalRule[], partitions = 0, records: object[
     await rig.announce(stream);
   }
   const worker = rig.worker();
-  await rest(worker);
+  await withZoneRules(zoneRules, () => rest(worker));
 
-  /** `read` is the total whose groups were added up. */
+  /** `read` is the first total whose groups were added up, and `kinds` has each in turn. */
   async function query(parameters: QueryParameters, options: Partial<QueriesOptions> = {}, claim?: string) {
     const kinds: string[] = [];
     const documents: Views['documents'] = (...request) => {
@@ -49,7 +55,7 @@ async function createTable(totals: TotalRule[], partitions = 0, records: object[
     const queries = new Queries({ views: replacing(rig.views, { documents }), totals: worker.totals, ...options });
     const claimOf = claim === undefined ? undefined : () => claim;
     const { text } = await queries.run({ stream: TABLE, name: 'usage', parameters, claimOf });
-    return { ...JSON.parse(text), read: kinds[0] };
+    return { ...JSON.parse(text), read: kinds[0], kinds: kinds.filter((kind, nth) => kind !== kinds[nth - 1]) };
   }
   return { rig, query };
 }
@@ -59,7 +65,7 @@ test.each<[QueryParameters, string]>([
   [{ ...MARCH, ...ACME, window: 'month' }, 'by_month'],
   [{ ...MARCH, window: 'day' }, 'by_day'],
   [{ from: '2026-03-17' }, 'by_day'],
-  [{ to: '2026-03-19' }, 'by_day'],
+  [{ from: '2026-03-01', to: '2026-03-19' }, 'by_day'],
   [{ ...MARCH, window: 'hour' }, 'usage'],
   [{ from: '2026-03-01T01:00:00Z' }, 'usage'],
 ])('QRY-9: the query %j reads the total %s', async (parameters, read) => {
@@ -76,6 +82,59 @@ test.each<[QueryParameters, string]>([
 ])('QRY-9: beside a summary, the query %j reads the total %s', async (parameters, read) => {
   const { query } = await createTable([DAILY, BY_MONTH, SUMMARY]);
   expect(await query(parameters)).toMatchObject({ read, definition: describeTotal(DAILY), warnings: [] });
+});
+
+test('QRY-9: a range reads its whole months and days from rollups, and counts each event once', async () => {
+  const times = ['01-30T22', '01-30T23', '01-31T00', '02-01T00', '03-31T23', '04-01T00', '04-02T04', '04-02T05'];
+  const records = [...times.map((hour) => ({ time: `2026-${hour}:00Z` })), { time: null }];
+  const { query } = await createTable([HOURLY, BY_DAY, BY_MONTH], 0, records);
+  expect(await query({ from: '2026-01-30T23:00:00Z', to: '2026-04-02T05:00:00Z', window: 'month' })).toMatchObject({
+    rows: [2 + 3, 4, 5, 6 + 7].map((units) => ({ sum: { units } })),
+    undated: 1,
+    kinds: ['usage', 'by_day', 'by_month', 'by_day', 'usage'],
+  });
+});
+
+test.each<[QueryParameters, string[]]>([
+  [{ from: '2026-02-17', by: 'customer' }, ['usage', 'by_month']],
+  [{ to: '2026-04-17', by: 'customer' }, ['by_month', 'usage']],
+  [{ from: '2026-02-28', to: '2026-03-28', by: 'customer' }, ['usage']],
+  [{ from: '2026-02-17', window: 'day', by: 'customer' }, ['usage']],
+  [{ from: '2026-02-17' }, ['summary']],
+])('QRY-9: the query %j reads %j, and counts an undated event once', async (parameters, kinds) => {
+  const { query } = await createTable([DAILY, BY_MONTH, SUMMARY], 0, [{}, { time: null }]);
+  expect(await query(parameters)).toMatchObject({ kinds, rows: [{ count: 1 }], undated: 1 });
+});
+
+test('QRY-9: a total that begins with the customer is not read in pieces', async () => {
+  const { query } = await createTable([totalBy('usage', 'customer', time('day')), BY_MONTH]);
+  expect(await query({ from: '2026-02-17', by: 'customer' })).toMatchObject({ kinds: ['usage'] });
+});
+
+test.each(['Etc/GMT-8', 'Etc/GMT-10'])(
+  'QRY-9: outside UTC no piece reads hours, so each hour counts once after the rules of %s',
+  async (oldRules) => {
+    const zone = 'Asia/Tokyo';
+    const totals = [
+      totalBy('usage', time('hour', zone), 'customer'),
+      totalBy('by_day', time('day', zone), 'customer'),
+      totalBy('by_month', time('month', zone), 'customer'),
+    ];
+    const hours = ['02-28T22', '02-28T23', '03-01T00', '03-01T01'];
+    const records = hours.map((hour) => ({ time: `2026-${hour}:30+09:00` }));
+    const { query } = await createTable(totals, 0, records, { [zone]: oldRules });
+    const rows = [{ count: 4, sum: { units: 10 } }];
+    expect(await query({ from: '2026-02-28T12:00' })).toMatchObject({ rows, kinds: ['usage'] });
+    expect(await query({ from: '2026-02-28' })).toMatchObject({ rows, kinds: ['by_day', 'by_month'] });
+  },
+);
+
+test('QRY-2: the limit of groups counts all pieces of a stream together', async () => {
+  const records = [{ time: '2026-02-20' }, {}, { time: '2026-03-18' }, { time: '2026-04-02' }];
+  const { query } = await createTable([DAILY, BY_MONTH], 0, records);
+  const range = { from: '2026-02-17', to: '2026-04-17' };
+  expect(await query(range, { groupsMax: 3 })).toMatchObject({ rows: [{ count: 4 }] });
+  await expect(query(range, { groupsMax: 2 })).rejects.toThrow('matches more than 2 groups');
 });
 
 test("QRY-6: a customer never reads the summary, which has other customers' usage", async () => {

@@ -30,6 +30,7 @@ const OLD_RULES: Readonly<Record<string, string>> = {
 };
 const MONTHS = ['2023-10-01', '2026-03-01', '2026-04-01', '2026-10-01', '2026-11-01', '2026-12-01'];
 const CLOCK_CHANGES = ['2026-03-29', '2026-04-05', '2026-10-04', '2026-10-25'];
+const NEAR_MONTHS = ['2023-09-30', '2026-02-28', '2026-03-02', '2026-11-02', '2026-10-01T02:00', '2026-10-31T23:00'];
 const ARRIVALS = ['2026-09-30T23:00:00Z', '2026-10-01T01:00:00Z', '2026-10-25T12:00:00Z', '2026-11-02T00:00:00Z'];
 const HALF_HOUR_MS = 1_800_000;
 
@@ -62,6 +63,8 @@ export async function compareWithRollups(views: Views, seeds: number, queriesPer
   let fromSummaries = 0;
   let warned = 0;
   let afterUpdate = 0;
+  let inPieces = 0;
+  let inPiecesAfterUpdate = 0;
   for (let seed = 1; seed <= seeds; seed++) {
     const choices = new Choices(seed);
     const zone = ZONES[seed % ZONES.length]!;
@@ -82,11 +85,16 @@ export async function compareWithRollups(views: Views, seeds: number, queriesPer
       if (kinds.includes('usage--rollup-all')) fromSummaries++;
       if (response.warnings?.length) warned++;
       if (oldRules) afterUpdate++;
+      const isInPieces = kinds.indexOf('usage--rollup-month') > 0;
+      if (isInPieces) inPieces++;
+      if (isInPieces && oldRules) inPiecesAfterUpdate++;
     }
   }
   expect(fromRollups).toBeGreaterThan(0.2 * seeds * queriesPerSeed);
   expect(fromSummaries).toBeGreaterThan(0.05 * seeds * queriesPerSeed);
   expect(afterUpdate).toBeGreaterThan(0.1 * seeds * queriesPerSeed);
+  expect(inPieces).toBeGreaterThan(0.01 * seeds * queriesPerSeed);
+  expect(inPiecesAfterUpdate).toBeGreaterThan(0);
   expect(warned).toBeGreaterThan(0.2 * seeds * queriesPerSeed);
 }
 
@@ -233,7 +241,7 @@ function chooseEvent(choices: Choices, nth: number): Op {
 }
 
 function chooseParameters(choices: Choices, { by }: WrittenTotal): QueryParameters {
-  const chooseBound = (): string => choices.pick(choices.maybe(0.85, MONTHS) ?? CLOCK_CHANGES);
+  const chooseBound = (): string => choices.pick(choices.maybe(0.6, MONTHS) ?? [...CLOCK_CHANGES, ...NEAR_MONTHS]);
   const [from, to] = [chooseBound(), chooseBound()].sort();
   const fields = by.filter((grouping) => typeof grouping === 'string');
   const hasArrival = by.some((grouping) => typeof grouping !== 'string' && grouping.field === undefined);
