@@ -1,6 +1,6 @@
 // Queries over HTTP on the README's total with its rollups, beside the last release and beside GROUP BY on an indexed
 // table of the events. Linux only.
-//   node tools/bench/src/queries.ts [--quick] [sqlite] [postgres] [daily] [busy] [monthly]
+//   node tools/bench/src/queries.ts [--quick] [sqlite] [postgres] [daily] [busy] [monthly] [year]
 //   node tools/bench/src/queries.ts --publish
 //
 // The first query after a start takes longer, until its code is compiled.
@@ -52,8 +52,14 @@ interface Contender {
 /** The median CPU times of one query, with that of the database. */
 type Times = Record<'current' | 'released' | 'sql', number>;
 
+interface Measurement {
+  readonly times: Times;
+  /** The `groups_read` of each build. */
+  readonly groups: Record<'current' | 'released', number>;
+}
+
 const STORES = ['sqlite', 'postgres'] as const;
-const SHAPES = ['daily', 'busy', 'monthly'] as const;
+const SHAPES = ['daily', 'busy', 'monthly', 'year'] as const;
 const publishMode = readPublishMode('queries');
 const { values: flags, positionals: words } = parseArgs({
   options: { quick: { type: 'boolean' }, ...PUBLISH_OPTIONS },
@@ -73,6 +79,12 @@ const ONE_MONTH: Question = { name: "one customer's month", ...MARCH, selects: '
 const TOP_TEN_OF_CYCLE: Question = { name: 'the top ten, 28th to 28th', ...BILLING_CYCLE, selects: 'top ten' };
 const ONE_CYCLE: Question = { name: 'one customer, 28th to 28th', ...BILLING_CYCLE, selects: 'one customer' };
 const CHART: Question = { name: 'a chart by day, 28th to 28th', ...BILLING_CYCLE, selects: 'days' };
+const TOP_TEN_OF_YEAR: Question = {
+  name: 'the top ten, a year from the 17th',
+  from: '2025-03-17',
+  to: '2026-03-17',
+  selects: 'top ten',
+};
 const CUSTOMER = customerOf(7);
 
 function describeShape(name: (typeof SHAPES)[number], store: Store): Shape {
@@ -88,10 +100,14 @@ function describeShape(name: (typeof SHAPES)[number], store: Store): Shape {
     case 'monthly':
       // A rollup saves nothing here.
       return { customers, days: days.slice(1, 2), eventsPerDay: 1, questions: [TOP_TEN] };
+    case 'year': {
+      const year = listTimes('2025-03-17T12:00:00Z', 366, 24);
+      return { customers: scaled(300), days: year, eventsPerDay: 1, questions: [TOP_TEN_OF_YEAR] };
+    }
   }
 }
 
-async function measureShape(store: Store, shape: Shape): Promise<Times[]> {
+async function measureShape(store: Store, shape: Shape): Promise<Measurement[]> {
   const site = new Site();
   try {
     await site.start(store, readmeTotal('time', 'price'));
@@ -102,10 +118,11 @@ async function measureShape(store: Store, shape: Shape): Promise<Times[]> {
     await relay.stop();
     const table = await createPlainTable(site, calls);
     const released = await site.startService(release, 'fold-worker');
-    const times: Times[] = [];
-    for (const question of shape.questions) times.push(await compare(site, { current, released }, table, question));
+    const measurements: Measurement[] = [];
+    for (const question of shape.questions)
+      measurements.push(await compare(site, { current, released }, table, question));
     await table.close();
-    return times;
+    return measurements;
   } finally {
     await site.stop();
   }
@@ -117,34 +134,38 @@ async function compare(
   workers: Record<'current' | 'released', Server>,
   table: PlainTable,
   question: Question,
-): Promise<Times> {
+): Promise<Measurement> {
   const database = postgres ? [postgres] : [];
   const sql = writeSql(question);
   // Each question gets the index that suits it.
   if (question.selects === 'days') await table.sql('CREATE INDEX by_day ON events (day, cents)');
   const expected = await table.sql(sql);
-  const measureWorker = async (worker: Server): Promise<number> => {
+  const groups = { current: 0, released: 0 };
+  const measureWorker = async (name: keyof typeof workers): Promise<number> => {
+    const worker = workers[name];
     const connection = await Connection.open(worker.endpoint);
     const url = writeUrl(question);
     const responses = new Set<string>();
     const run = async () => responses.add((await connection.get(url)).body.toString());
     const ms = await measureTurn({ servers: [worker, ...database], isInProcess: false, run });
     connection.close();
-    for (const text of responses) check(text, expected);
+    for (const text of responses) groups[name] = check(text, expected);
     return ms;
   };
-  const warmAtUs = usageOf(workers.current).processorUs + WARM_UP_US;
-  while (usageOf(workers.current).processorUs < warmAtUs) await measureWorker(workers.current);
+  for (const name of ['current', 'released'] as const) {
+    const warmAtUs = usageOf(workers[name]).processorUs + WARM_UP_US;
+    while (usageOf(workers[name]).processorUs < warmAtUs) await measureWorker(name);
+  }
   const rounds: Times[] = [];
   for (let round = 0; round < ROUNDS; round++)
     rounds.push({
-      current: await measureWorker(workers.current),
-      released: await measureWorker(workers.released),
+      current: await measureWorker('current'),
+      released: await measureWorker('released'),
       sql: await measureTurn({ servers: database, isInProcess: true, run: () => table.sql(sql) }),
     });
   await table.sql('DROP INDEX IF EXISTS by_day');
   const medianOf = (name: keyof Times): number => median(rounds.map((round) => round[name]));
-  return { current: medianOf('current'), released: medianOf('released'), sql: medianOf('sql') };
+  return { times: { current: medianOf('current'), released: medianOf('released'), sql: medianOf('sql') }, groups };
 }
 
 function writeSql({ from, to, selects }: Question): string {
@@ -181,8 +202,9 @@ async function measureTurn({ servers, isInProcess, run }: Contender): Promise<nu
   return (readServersUs() - serversStartUs + (isInProcess ? user + system : 0)) / 1000 / count;
 }
 
-function check(text: string, expected: readonly unknown[][]): void {
-  const { rows } = JSON.parse(text) as { rows?: ResultRow[] };
+/** Throws unless the response has the expected rows. Returns how many groups its query read. */
+function check(text: string, expected: readonly unknown[][]): number {
+  const { rows, groups_read: groupsRead } = JSON.parse(text) as { rows?: ResultRow[]; groups_read: number };
   assert.ok(rows?.length, text);
   assert.deepEqual(
     rows.map(({ customer, time, count, sum }) =>
@@ -190,6 +212,7 @@ function check(text: string, expected: readonly unknown[][]): void {
     ),
     expected.map((row) => row.join()),
   );
+  return groupsRead;
 }
 
 function publishedRow({ name, from, to }: Question, store: Store, shape: Shape, { current, sql }: Times): Row {
@@ -214,22 +237,23 @@ for (const word of words) assert(WORDS.includes(word), `unknown word ${word}; ch
 console.log(machineLine());
 const build = await thisBuild();
 const release = await lastRelease();
-const results: { name: string; times: Times; row: Row }[] = [];
+const results: (Measurement & { name: string; row: Row })[] = [];
 for (const store of chosen(STORES))
   for (const shapeName of chosen(SHAPES)) {
     console.log(`measuring ${store}, ${shapeName}`);
     const shape = describeShape(shapeName, store);
-    for (const [nth, times] of (await measureShape(store, shape)).entries()) {
+    for (const [nth, { times, groups }] of (await measureShape(store, shape)).entries()) {
       const question = shape.questions[nth]!;
       const name = `${question.name}, ${store}, ${shapeName}`;
-      results.push({ name, times, row: publishedRow(question, store, shape, times) });
+      results.push({ name, times, groups, row: publishedRow(question, store, shape, times) });
     }
   }
 printMarkdown(
-  ['Query, store, shape', 'CPU, ms', 'Last release', 'Ratio', 'GROUP BY', 'Ratio'],
-  results.map(({ name, times: { current, released, sql } }) => [
+  ['Query, store, shape', 'CPU, ms', 'Last release', 'Ratio', 'GROUP BY', 'Ratio', 'Groups read', 'Last release'],
+  results.map(({ name, times: { current, released, sql }, groups }) => [
     name,
     ...[current, released, current / released, sql, current / sql].map(figure),
+    ...[groups.current, groups.released].map((count) => count.toLocaleString('en')),
   ]),
 );
 const { current, released } = results[0]!.times;
