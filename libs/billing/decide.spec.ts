@@ -19,6 +19,7 @@ const HONEST = {};
 const LATE = { previous: { lines: [['acme', 2, '4.00']] } } as const;
 const SILENT = { lines: [] };
 const VOID = { watermark: { void: [{ where: '{"a":1}', arrived_from: null, arrived_to: '2025-02-01T00:00:00Z' }] } };
+const ERASED = { erasedThrough: '9' };
 const RESTORE = outside({ ...flaw('restores', 1), ids: ['restore 2025-02-10'] });
 const REVISED = { watermark: { revisions: { '(totals)': 2 } } };
 const REDEFINED = { ...REVISED, response: { definition: '{"by":["customer"],"where":"{}"}' } };
@@ -53,6 +54,9 @@ describe('INV-3: the verdict', () => {
     ['accepted undated events', [undated(5), { ...undated(5), ...REVISED }]],
     ['accepted usage outside the filter', [HONEST, { ...ACME, leftOut: 3n }, HONEST]],
     ['an accepted flaw outside the log', [outside(flaw('dead-letters', 2)), outside(flaw('dead-letters', 2))]],
+    ['an erasure of a table without voids', [ERASED, { erasedThrough: '20' }]],
+    ['a void after the invoice of an erased table', [ERASED, { ...ERASED, ...VOID }]],
+    ['an accepted erasure of a table with voids', [VOID, { ...VOID, ...ERASED }, { ...VOID, ...ERASED }]],
     ['history', [history(9), history(9)]],
     ['history after a void', [history(9), { ...history(9), ...VOID }]],
     ['the history of a new customer', [ACME, { strays: { history: 4n, historyOfLast: 0n } }]],
@@ -94,6 +98,9 @@ describe('INV-3: the verdict', () => {
     ['events that are gone', [HONEST, { previous: SILENT }], 'changed=1'],
     ['another amount for as many events', [HONEST, { previous: { lines: [['acme', 1, '9']] } }], 'changed=1'],
     ['a lost figure', [HONEST, { columns: COLUMNS.slice(0, -1) }], 'changed=1'],
+    ['an erasure of a table with voids', [VOID, { ...VOID, ...ERASED }], 'changed=1'],
+    ['a void and an erasure since the last invoice', [HONEST, { ...VOID, ...ERASED }], 'changed=1'],
+    ['a void and an erasure before the first invoice', [{ ...VOID, ...ERASED }], 'changed=1'],
     ['a restore', [HONEST, RESTORE], 'restores=1'],
     [
       'as many new rejects as were accepted',
@@ -137,6 +144,13 @@ describe('INV-3: the verdict', () => {
   ])('fails for %s', (_what, months, accept) => {
     expect(decide(...months).verdict.failure?.accept).toBe(accept);
     expect(decide(...months.slice(0, -1), { ...months.at(-1), accept }).verdict.failure).toBeNull();
+  });
+
+  test('warns against closing periods only in a total by arrival', () => {
+    const response = { scope: { arrived_from: '2025-02-01T00:00Z' }, cutoff: '2025-03-01T00:00Z' };
+    const adviceFor = (month: Month) => decide(HONEST, { ...month, previous: SILENT }).verdict.warnings[0]?.message;
+    expect(adviceFor({ response })).toMatch(/--close-before 2025-02-01; but .* bills resent events twice$/);
+    expect(adviceFor(HONEST)).toMatch(/--close-before 2025-02-01$/);
   });
 
   test('cannot be accepted for a warning without a count', () => {

@@ -1,5 +1,6 @@
 // The fold-worker warns of events without the first field of the total. An invoice may be by a later one.
 import { counted } from '@tidemark/kernel/counted';
+import { UNGROUPED_FIX } from '@tidemark/kernel/texts';
 import type { QueryParameters, QueryWarning } from '@tidemark/wire';
 import { parseFilter, writeFilter } from './filter.ts';
 import { countEvents, type UsageResult, type RunQuery, warningsIn } from './result.ts';
@@ -19,8 +20,7 @@ export async function findWarnings(
     if (warnings.some((warning) => warning.cause === 'ungrouped' && warning.field === field)) continue;
     const count = await countUngrouped(run, query, result, field);
     const what = `${JSON.stringify(field)} is missing or empty in ${counted(count, 'event')} of this range`;
-    const fix = 'send such events again with that field and a new id, and do not bill the group that lacks it';
-    const message = `${what}, which may belong to any of its groups: ${fix}`;
+    const message = `${what}, which may belong to any of its groups: ${UNGROUPED_FIX}`;
     if (count > 0n) warnings.push({ cause: 'ungrouped', count, field, message });
   }
   return warnings;

@@ -33,7 +33,18 @@ export const SKIPPED_FOR_TYPE = 'where: documents were skipped only because';
 export const LOST_COMMITS_FIX =
   'stop the services, run tidemark restore --in-place, start them, and resend the recent events of all tables, ' +
   'except those whose view that command says cannot be rebuilt; ' +
-  'resend nothing older than the ids setting of a retention rule, or it may count twice';
+  'leave out voided and erased events, and resend nothing older than the ids setting of a retention rule, or it may count twice';
+
+/** The advice of fold-worker and command for totals that the log cannot repair. */
+export const REIMPORT_FIX =
+  'save the rejects, run tidemark erase, and import all events of the table again, except voided ones (docs/operating/repair.md)';
+
+/** The advice wherever dead letters are reported. Ingest still knows their ids, and a drop deletes the only copy. */
+export const DEAD_LETTERS_FIX = 'replay them; if that fails, send each again with a new id before you drop it';
+
+/** The advice of fold-worker and invoice for events that do not say who pays. */
+export const UNGROUPED_FIX =
+  'void such events, and send them again with that field and a new id; do not bill the group that lacks it';
 
 /** The advice of relay and fold-worker for a split table whose file asks for an order. */
 export const SPLIT_FOR_GOOD =

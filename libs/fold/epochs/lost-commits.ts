@@ -3,7 +3,7 @@
  * has passed these seqs never folds the new ops, and once the head is above the watermark nothing shows the loss. So it
  * is stored with the mark, until a timeline has begun and the view is rebuilt (LIF-28).
  */
-import { asFault, type Logger, LOST_COMMITS_FIX } from '@tidemark/kernel';
+import { asFault, type Logger, LOST_COMMITS_FIX, REIMPORT_FIX } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
 import { awaitsTimeline, noteLogEnd, noteLostCommits, type StoredMark, type Views } from '@tidemark/views';
 import type { QueryWarning } from '@tidemark/wire';
@@ -76,6 +76,6 @@ export function lostCommitsWarnings(mark: StoredMark, base = 0n): QueryWarning[]
     return [{ message: `${what}; this ends when the fold-worker has rebuilt the view` }];
   const count = lost.to - lost.from + 1n;
   const effect = `the view may lack up to ${count} events, and may count a lost event twice if it is resent`;
-  const fix = 'it cannot be rebuilt, because ops were deleted: run tidemark erase and import all events again';
+  const fix = `it cannot be rebuilt, because ops were deleted: ${REIMPORT_FIX}`;
   return [{ cause: 'lost-ops', count, message: `${what}, so ${effect}; ${fix}` }];
 }

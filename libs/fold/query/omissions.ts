@@ -1,3 +1,4 @@
+import { UNGROUPED_FIX } from '@tidemark/kernel/texts';
 import type { Views } from '@tidemark/views';
 import type { QueryWarning } from '@tidemark/wire';
 import { MergedViews } from '../read/merge.ts';
@@ -34,8 +35,7 @@ export async function findOmissions(
     const count = await countUngrouped(views, table, scan, at, pause);
     const field = total.by[at]!.field!.text;
     const what = `${named(field)} is missing or empty in ${eventsText(count)} of this range`;
-    const fix = 'send such events again with that field and a new id, and do not bill the group that lacks it';
-    const message = `${what}, which may belong to any of its groups: ${fix}`;
+    const message = `${what}, which may belong to any of its groups: ${UNGROUPED_FIX}`;
     if (count > 0n) warnings.push({ cause: 'ungrouped', count, field, message });
   }
   return scan.nearMiss === null ? warnings : [...warnings, scan.nearMiss];

@@ -1,3 +1,4 @@
+import { REIMPORT_FIX } from '@tidemark/kernel/texts';
 import type { FoldRules } from '@tidemark/tables';
 import type { StoredMark } from '@tidemark/views';
 import { isRebuildable } from '../epochs/epoch-step.ts';
@@ -21,8 +22,7 @@ const NO_FILE =
   'its totals stay active, but this fold-worker has no file of its table; check TIDEMARK_TABLES_DIR, or end the totals with a file that has none and a higher "revision"';
 const OPS_DELETED =
   'because ops were deleted from the log, so the earlier totals stay active; undo the change, or import the events into a new table';
-const IMPORT_AGAIN =
-  'import the events into a new table, or run tidemark erase, which deletes all events, documents and totals of the table, and import them again from your own copy';
+const IMPORT_AGAIN = `import your own copy of the events into a new table, or ${REIMPORT_FIX}`;
 
 /**
  * Says why the epoch does not get the totals of the table's file, and what to do. Returns null if it has them, or is

@@ -98,7 +98,8 @@ export function tieWarnings(fields: readonly string[]): QueryWarning[] {
     field,
     message:
       `the latest ${named(field)} is arbitrary in ${length} of the results, because events with the same time have ` +
-      'different amounts in different partitions: send the right amount again, and give such events different times',
+      'different amounts in different partitions: void the event with the right amount, send it again with a new id, ' +
+      'and give such events different times',
   }));
 }
 
@@ -158,7 +159,7 @@ function unreadableText({ by }: Total, member: string, events: bigint): string {
 export function shortenedText({ by }: Total): string {
   const members = by.filter(({ periods }) => periods === null).map(({ name }) => named(name));
   const what = `a group's name is longer than ${GROUP_ID_BYTES_MAX} bytes, so it is counted under a shortened id`;
-  return `${what}: group by something shorter than ${members.join(', ')}`;
+  return `${what}: its figures are right; for whole names, group by something shorter than ${members.join(', ')}`;
 }
 
 export const named = (member: string): string => quoteShort(member, NAME_UNITS_MAX);

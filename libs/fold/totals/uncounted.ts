@@ -1,3 +1,4 @@
+import { REIMPORT_FIX } from '@tidemark/kernel/texts';
 import type { ParkedOp, SeqRange, StoredMark, Views } from '@tidemark/views';
 import type { QueryWarning } from '@tidemark/wire';
 import { countOf, joined, runsOf } from '../watermark/seq-ranges.ts';
@@ -39,7 +40,7 @@ export async function uncountedWarning(
     count === 1n
       ? `the op with seq ${first.from} cannot be read, and is not counted`
       : `${count} ops from seq ${first.from} on cannot be read, and are not counted`;
-  const message = `${what}: ${REPAIR} and run tidemark fold rebuild, or erase the table and import it again`;
+  const message = `${what}: ${REPAIR} and run tidemark fold rebuild, or ${REIMPORT_FIX}`;
   return pages.length === READ_PAGES_MAX || ranges.length >= UNCOUNTED_RANGES_MAX
     ? { message: `at least ${message}` }
     : { cause: 'unreadable-ops', count, message };

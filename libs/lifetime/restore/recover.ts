@@ -143,7 +143,8 @@ class Recovery {
       if (step.next === null) await this.#streams(null);
     }
     for (const [stream, what] of this.#warnings) {
-      step.warnings.push(`stream ${JSON.stringify(stream)} was erased, but ${what}: review it, or erase it again`);
+      const fix = 'review it, or erase it again, which also erases its later ops';
+      step.warnings.push(`stream ${JSON.stringify(stream)} was erased, but ${what}: ${fix}`);
       await changeStream(this.#parts.lifetime, stream, () => ({ erasureWarning: null }));
     }
     return step;

@@ -1,4 +1,5 @@
 import { counted } from '@tidemark/kernel/counted';
+import { DEAD_LETTERS_FIX } from '@tidemark/kernel/texts';
 import { error, type HealthFacts, seconds, type Trouble, WAITING_MS_MAX, warning } from './check.ts';
 
 const FULL_SHARE = 0.8;
@@ -29,7 +30,7 @@ export function* waiting({ queues }: HealthFacts): Iterable<Trouble> {
 
 export function* deadLetters({ queues }: HealthFacts): Iterable<Trouble> {
   for (const { tenant, dead_letters } of queues ?? []) {
-    const cure = `read the reasons, then replay or drop them: tidemark dlq list --tenant ${tenant}`;
-    if (BigInt(dead_letters) > 0n) yield warning(`tenant ${tenant} has ${counted(dead_letters, 'dead letter')}`, cure);
+    const fix = `read the reasons with tidemark dlq list --tenant ${tenant}, and ${DEAD_LETTERS_FIX}`;
+    if (BigInt(dead_letters) > 0n) yield warning(`tenant ${tenant} has ${counted(dead_letters, 'dead letter')}`, fix);
   }
 }

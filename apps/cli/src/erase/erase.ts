@@ -63,7 +63,8 @@ async function run(call: Call): Promise<void> {
   if (call.flags.has('documents-only')) return eraseDocuments(call, holders, found);
   await confirm(call, holders, found).catch(adding('nothing was erased'));
   const oldBytes = await withProgress((report) => eraseAll(call, holders, found, report));
-  if (oldBytes.length > 0) throw new Problem([...oldBytes, 'run the command again when that has ended']);
+  if (oldBytes.length > 0)
+    throw new Problem([...oldBytes, 'run the command again when that has ended, before any sender starts']);
 }
 
 /** Asks as `erase` does, and returns the function that erases the table. A table that was never used needs neither. */
@@ -171,7 +172,9 @@ async function eraseAll({ json }: Call, holders: Holders, found: Found, report: 
   }
   for (const [at, { stream, part }] of steps.entries()) {
     const left = steps.slice(at).map((step) => `not finished: ${step.part.name} of ${step.stream}`);
-    const count = await part.erase(report).catch(adding(...left, 'run the command again to finish'));
+    const count = await part
+      .erase(report)
+      .catch(adding(...left, 'run the command again to finish, before any sender starts'));
     if (json) sayJson({ stream, erased: part.name, count });
     else say(`${stream}: erased ${part.name}${count === undefined ? '' : ` (${count})`}`);
   }

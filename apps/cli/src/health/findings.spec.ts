@@ -65,7 +65,7 @@ test.each<[RegExp, Partial<Survey>]>([
     /^warning tables: .* 2 rejected .*: why -> .*documents 0\.t_rejected/,
     { rejects: [{ stream: '0.t_rejected', count: 2n, error: 'why' }] },
   ],
-  [/tidemark dlq list --tenant t$/, { queues: [{ ...queue, dead_letters: 2 }] }],
+  [/tidemark dlq list --tenant t, and replay them/, { queues: [{ ...queue, dead_letters: 2 }] }],
   [/tidemark fold parked 'it'\\''s'$/, { streams: [{ ...stream, parked: 1 }] }],
   [/^error fold: .* beyond its head/, { streams: [{ ...stream, lag: -1n }] }],
   [/folded none .*FOLD_OP_STORE/, { streams: [{ ...stream, folded_through: 0n, lag: 5n }] }],

@@ -43,7 +43,7 @@ test('a strict query leads to exactly the events of each warning, also without d
   ];
   await site.send(...events.map((event) => ({ time, status: 200, "it's": { $org: 'a' }, ...event })));
   const failed = await site.run(`${JANUARY} --where {"/it's/$org":"a"} --strict`);
-  expect(failed.stderr).toContain('no time: 1 (send them again with a time and a new id)');
+  expect(failed.stderr).toContain('no time: 1 (void them, and send them again with a time and a new id)');
   expect(await follow(failed)).toEqual(['absent,empty', 'comma', 'no day', 'no price', 'text']);
 });
 

@@ -31,7 +31,8 @@ import { forgottenIdsWarning } from './forgotten-ids.ts';
 /** No service runs yet, so `verify` need not spare the stores. */
 const VERIFY_MIB_PER_SEC = '100000';
 const SAMPLED_MARKS = 100;
-const NEXT_FOR_PRODUCTION = 'start the services, then post again what was sent after the backup';
+const NEXT_FOR_PRODUCTION =
+  'start the services, then post again what was sent after the backup, except voided and erased events';
 /** `--leave-archive` also serves a real restore whose archive is out of reach. */
 const NEXT_FOR_COPY = 'a drill needs no resending; otherwise start the services, and resend the newer events';
 

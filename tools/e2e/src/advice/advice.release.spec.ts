@@ -1,0 +1,64 @@
+import { type Servers, startServers } from '../testing/servers.ts';
+import { buildServices } from '../testing/service-process.ts';
+import { createStore, settingsOf } from '../testing/stores.ts';
+import { BilledSite, parseLines } from './billed-site.ts';
+import { FEBRUARY, JANUARY, MARCH, REPAIRS } from './repairs.ts';
+
+type Row = BilledSite['billed'][number];
+
+let servers: Servers;
+
+jest.setTimeout(300_000);
+beforeAll(async () => {
+  await buildServices();
+  servers = await startServers();
+});
+afterAll(() => servers.stop());
+
+test.each(REPAIRS.map((repair) => [repair.title, repair] as const))(
+  'INV-3: the advice for %s ends with right invoices',
+  async (_title, repair) => {
+    const { store = 'sqlite', cause, message, early = [], options = [], accept, latest } = repair;
+    await using site = new BilledSite(servers);
+    site.set(settingsOf(store, servers));
+    await createStore(site, store);
+    site.define({});
+    await repair.prepare?.(site);
+    await site.start();
+    await site.send(JANUARY, FEBRUARY, ...early);
+    expect(await site.bill(1, ['--first'])).toMatchObject({ code: 0 });
+
+    const output = await repair.damage(site);
+    let advice = typeof output === 'string' ? output : '';
+    if (cause !== null) {
+      const failed = await site.bill(2, repair.failingOptions);
+      const stderr = expect.stringMatching(new RegExp(`--accept (\\S+,)?${cause}[=.]`));
+      expect(failed).toEqual({ code: 1, stdout: '', stderr });
+      advice += failed.stderr;
+    }
+    if (message) expect(advice).toMatch(message);
+
+    await repair.follow?.(site);
+    await site.send(MARCH);
+    const february = await site.bill(2, accept ? [...options, `--accept=${accept}`] : options);
+    expect(february).toEqual({ code: 0, stdout: expect.any(String), stderr: expect.any(String) });
+    expect(await site.bill(3, options)).toEqual({ code: 0, stdout: expect.any(String), stderr: expect.any(String) });
+
+    const calls = [JANUARY, FEBRUARY, MARCH, ...repair.usage];
+    const usage = addUp(calls.map(({ customer, cents }) => ({ customer, count: 1, sum: { cents } })));
+    expect(addUp(site.billed)).toEqual(usage);
+    if (latest) expect(parseLines(february.stdout)).toMatchObject([{ latest }]);
+    // An amount outside the three months would be billed by a later invoice, or by another total.
+    const whole = await site.tidemark('query', 'calls', 'usage', '--json');
+    expect(JSON.parse(whole).sum.cents).toBe(calls.reduce((sum, { cents }) => sum + cents, 0));
+  },
+);
+
+function addUp(rows: readonly Row[]): Record<string, { count: number; cents: number }> {
+  const sums: Record<string, { count: number; cents: number }> = {};
+  for (const { customer, count, sum } of rows) {
+    const earlier = sums[customer] ?? { count: 0, cents: 0 };
+    sums[customer] = { count: earlier.count + count, cents: earlier.cents + (sum.cents ?? 0) };
+  }
+  return sums;
+}

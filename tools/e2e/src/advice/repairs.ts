@@ -1,0 +1,588 @@
+// Each repair begins with a billed January and an unbilled February. It does some damage, and follows the advice.
+import { cpSync, readdirSync, rmSync } from 'node:fs';
+import { UpdateItemCommand } from '@aws-sdk/client-dynamodb';
+import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
+import { SECOND_RELEASE } from '@tidemark/tools-services';
+import type { Store } from '../model/model.ts';
+import { untilPasses } from '../testing/deployment.ts';
+import { buildRelease, current } from '../testing/release.ts';
+import { BilledSite, type Call, parseLines, USAGE } from './billed-site.ts';
+
+export interface Repair {
+  readonly title: string;
+  /** The cause for which February's invoice fails. Null if only another command, or nothing, reports the damage. */
+  readonly cause: string | null;
+  /** Part of what that invoice prints, or of the output that `damage` returns. */
+  readonly message?: RegExp;
+  /** A page of the manual, and words with which it gives the same repair. */
+  readonly manual: readonly [page: string, words: string];
+  readonly store?: Store;
+  /** Runs before the services start. */
+  prepare?(site: BilledSite): unknown;
+  /** Events that are sent before January is billed. They count only if `usage` has them too. */
+  readonly early?: readonly Call[];
+  damage(site: BilledSite): Promise<unknown>;
+  /** Options of the invoice that fails. */
+  readonly failingOptions?: readonly string[];
+  follow?(site: BilledSite): Promise<unknown>;
+  /** Options of the invoices after the repair. */
+  readonly options?: readonly string[];
+  readonly accept?: string;
+  /** What must be billed beside the three events of every repair. */
+  readonly usage: readonly Call[];
+  /** The `latest` of February's row. */
+  readonly latest?: object;
+}
+
+/** The causes whose repair another test carries out, with its file and its title. */
+export const TESTED_ELSEWHERE: Readonly<Record<string, readonly [file: string, title: string]>> = {
+  'held-rebuild': ['tools/e2e/src/fold/held-rebuild.release.spec.ts', 'each of the three fixes ends that'],
+  'unreadable-ops': ['tools/e2e/src/fold/held-rebuild.release.spec.ts', 'each of the three fixes ends that'],
+  'lost-ops': ['tools/e2e/src/storage/damaged-files.release.spec.ts', 'after a deletion the advice names the loss'],
+};
+
+/** The amounts are powers of ten, so a wrong sum shows which event is missing or doubled. */
+function call(id: string, month: number, cents: number, fields: object = {}): Call {
+  return { event_id: id, customer: 'acme', time: `2025-0${month}-10`, cents, ...fields };
+}
+
+export const JANUARY: Call = call('january', 1, 1);
+export const FEBRUARY: Call = call('february', 2, 10);
+export const MARCH: Call = call('march', 3, 100);
+const EXTRA = call('extra', 2, 1000);
+const RESENT = { ...EXTRA, event_id: 'extra-2' };
+/** Other usage under the id of an earlier event, so it becomes a reject. */
+const REUSED = call('february', 2, 10_000, { customer: 'globex' });
+const MISTAKE = call('mistake', 2, 100_000, { model: 'large' });
+/** It matches the filter that has voided the mistake. */
+const CORRECTED = call('mistake-2', 2, 1_000_000, { model: 'large' });
+
+const REPLACE_FLAWED = ['corrections.md', 'Send each whole event again, corrected and with a **new id**'] as const;
+
+function flawed(cause: string, title: string, flaw: object, message: RegExp): Repair {
+  return {
+    title,
+    cause,
+    message,
+    manual: REPLACE_FLAWED,
+    damage: (site) => site.send({ ...EXTRA, ...flaw }),
+    async follow(site) {
+      await site.voidEvents({ event_id: EXTRA.event_id });
+      await site.send(RESENT);
+    },
+    usage: [RESENT],
+  };
+}
+
+const OF_EVENTS: readonly Repair[] = [
+  flawed('undated', 'an unreadable time', { time: 'soon' }, /void such events, and send them again .* new id/),
+  flawed('ungrouped', 'no customer', { customer: null }, /void such events, and send them again .* new id/),
+  flawed('missing', 'no amount', { cents: undefined }, /"cents" is missing/),
+  flawed('unreadable', 'an unreadable amount', { cents: '10,00' }, /"cents" is not a number/),
+  flawed('misdated', 'a date far ahead', { time: '2099-01-01' }, /void such events, and send them again .* new id/),
+  flawed('misdated', 'a date before the first period', { time: '2024-02-10' }, /void them, and resend them/),
+  {
+    title: 'flawed events that cannot be voided',
+    cause: 'missing',
+    message: /"cents" is missing/,
+    manual: ['corrections.md', 'also post the opposite amounts with its wrong time'],
+    prepare: (site) => site.enableRetention(),
+    async damage(site) {
+      await site.send({ ...EXTRA, cents: undefined }, { ...CORRECTED, event_id: 'ahead', time: '2099-01-01' });
+      await site.deleteOps('0.calls');
+    },
+    follow: (site) => site.send(RESENT, CORRECTED, call('undone', 2, -CORRECTED.cents, { time: '2099-01-01' })),
+    accept: 'missing.cents=1,misdated=2',
+    usage: [{ ...EXTRA, cents: 0 }, RESENT, CORRECTED],
+  },
+  {
+    title: 'a tie between partitions',
+    cause: 'ties',
+    message: /void the event with the right amount, send it again with a new id/,
+    manual: ['invoices.md', 'Void the event with the right amount, and resend it with a new id'],
+    prepare: (site) => site.define({ partitions: 2, totals: { usage: { ...USAGE, latest: ['seats'] } } }),
+    damage: (site) => site.send(...tiedCalls()),
+    async follow(site) {
+      const [right] = tiedCalls();
+      await site.send({ ...right, event_id: 'resent' });
+      site.define({ void: [{ where: { event_id: 'tied-0' }, arrived_to: new Date().toISOString(), reason: 'a tie' }] });
+      const count = tiedCalls().length + 2;
+      await untilPasses(async () =>
+        expect(await site.tidemark('query', 'calls', 'usage', '--wait', '--json')).toContain(`"count":${count},`),
+      );
+    },
+    usage: tiedCalls(),
+    latest: { seats: 0 },
+  },
+  {
+    title: 'two spellings of a customer',
+    cause: 'spellings',
+    message: /"42" and "42.0", which are the same number/,
+    manual: ['invoices.md', 'first list both spellings'],
+    damage: (site) => site.send({ ...EXTRA, customer: '42' }, { ...CORRECTED, customer: '42.0' }),
+    failingOptions: ['--where={"customer":["acme","42"]}'],
+    options: ['--where={"customer":["acme","42","42.0"]}'],
+    accept: 'spellings=1',
+    usage: [
+      { ...EXTRA, customer: '42' },
+      { ...CORRECTED, customer: '42.0' },
+    ],
+  },
+  {
+    title: 'a very long name',
+    cause: 'shortened',
+    message: /its figures are right/,
+    manual: ['invoices.md', 'Accept it, because the figures are right'],
+    prepare: (site) => site.define({ totals: { usage: { ...USAGE, by: [...USAGE.by, 'url'] } } }),
+    damage: (site) => site.send({ ...EXTRA, url: 'q'.repeat(700) }),
+    accept: 'shortened=1',
+    usage: [EXTRA],
+  },
+  {
+    title: 'a refund that the filter of the total leaves out',
+    cause: null,
+    manual: ['guarantees.md', 'and send any remaining amount with a new id'],
+    prepare: (site) => site.define({ totals: { usage: { ...USAGE, where: { cents: { gt: 0 } } } } }),
+    damage: (site) => site.send(EXTRA, call('refund', 2, -400)),
+    async follow(site) {
+      await site.voidEvents({ event_id: EXTRA.event_id });
+      await site.send({ ...RESENT, cents: 600 });
+    },
+    usage: [{ ...RESENT, cents: 600 }],
+  },
+];
+
+const OF_DEFINITIONS: readonly Repair[] = [
+  {
+    title: 'an amount as text in a filtered total',
+    cause: 'mistyped',
+    message: /only because "cents" has another type/,
+    manual: ['invoices.md', 'Change the total, or accept it'],
+    prepare: (site) => site.define({ totals: { usage: { ...USAGE, where: { cents: { gt: 0 } } } } }),
+    damage: (site) => site.send({ ...EXTRA, cents: '1000' }),
+    follow: (site) => site.redefine({ totals: { usage: USAGE } }),
+    usage: [EXTRA],
+  },
+  {
+    title: 'a void that ends in the future',
+    cause: 'definition',
+    message: /set "arrived_to" to a time in the past and raise "revision"/,
+    manual: ['invoices.md', 'Change the total or the entry, and raise `revision`'],
+    async damage(site) {
+      await site.voidEvents({ model: 'large' }, '2099-01-01');
+      await site.send(CORRECTED);
+    },
+    follow: (site) => site.redefine({ void: [{ where: { model: 'large' }, arrived_to: '2025-01-01', reason: 'old' }] }),
+    usage: [CORRECTED],
+  },
+  {
+    title: 'a total that 0.2.0 began',
+    cause: 'old-format',
+    message: /run tidemark fold rebuild 0.calls/,
+    manual: ['invoices.md', '`tidemark fold rebuild`'],
+    prepare: (site) => createUnpackedLog(site.write('data/relay.sqlite', '')),
+    async damage(site) {
+      await site.stop(['fold-worker']);
+      removeViews(site);
+      await site.switchTo(await buildRelease(SECOND_RELEASE), ['fold-worker']);
+      await untilPasses(() => site.get('fold-worker', '/v1/streams/0.calls/watermark?min_seq=2&wait=20'));
+      await site.switchTo(current, ['fold-worker']);
+    },
+    follow: (site) => site.tidemark('fold', 'rebuild', '0.calls'),
+    usage: [],
+  },
+  {
+    title: 'a renamed field of the filter',
+    cause: 'empty',
+    message: /check the period, the total's where and the sender/,
+    manual: ['invoices.md', "Check the period, `--where`, the total's `where` and the sender"],
+    damage: (site) => site.redefine({ totals: { usage: { ...USAGE, where: { event_id: JANUARY.event_id } } } }),
+    follow: (site) => site.redefine({ totals: { usage: USAGE } }),
+    usage: [],
+  },
+  {
+    title: 'a figure that the total has lost',
+    cause: 'changed',
+    message: /the total no longer has sum.cents/,
+    manual: ['invoices.md', 'Put the figure back into the total'],
+    damage: (site) => site.redefine({ totals: { usage: { by: USAGE.by, max: ['cents'] } } }),
+    follow: (site) => site.redefine({ totals: { usage: USAGE } }),
+    usage: [],
+  },
+  {
+    title: 'a closed period that overlaps the next one',
+    cause: 'changed',
+    message: /to bill them once, leave out --close-before/,
+    manual: ['invoices.md', 'Leave out `--close-before` on this invoice'],
+    early: [{ ...EXTRA, time: '2025-01-31T23:30:00Z' }],
+    damage(site) {
+      const by = ['customer', { field: 'time', every: 'day', zone: 'Europe/Berlin' }];
+      return site.redefine({ totals: { usage: { ...USAGE, by } } });
+    },
+    failingOptions: ['--close-before=2025-02-01'],
+    accept: 'changed=1',
+    usage: [EXTRA],
+  },
+  {
+    title: 'a filter that drops a customer',
+    cause: 'changed',
+    message: /bill that usage in a folder of its own/,
+    manual: ['invoices.md', 'bill them in a folder of their own and accept it'],
+    damage: (site) => site.send({ ...EXTRA, customer: 'globex' }),
+    failingOptions: ['--where={"customer":"acme"}'],
+    follow: (site) => site.bill(2, ['--where={"customer":"globex"}', '--first'], 'globex'),
+    options: ['--where={"customer":"acme"}'],
+    accept: 'changed=1',
+    usage: [{ ...EXTRA, customer: 'globex' }],
+  },
+  {
+    title: 'an import whose id needs a second column',
+    cause: null,
+    message: /id_field of the table; .* import all its files with --replace[^]*set "id_field".* with --replace/,
+    manual: ['operating/repair.md', 'change the field, and import all files with [`--replace`]'],
+    async damage(site) {
+      const first = await site.import([JANUARY, FEBRUARY, REUSED]);
+      const second = await site.import([JANUARY, FEBRUARY, REUSED], '--id=event_id,customer');
+      return first.stderr + second.stderr;
+    },
+    async follow(site) {
+      await site.stop(['ingest']);
+      site.define({ id_field: ['event_id', 'customer'] });
+      await site.start(['ingest']);
+      expect(await site.import([JANUARY, FEBRUARY, REUSED], '--replace', '--yes')).toMatchObject({ code: 0 });
+    },
+    usage: [REUSED],
+  },
+];
+
+const OF_UNSTORED: readonly Repair[] = [
+  {
+    title: 'a reused id',
+    cause: 'rejects',
+    message: /if their table keeps rejects, only recover those[^]*print --new-ids --skip-retries/,
+    manual: ['operating/alerts.md', 'as one with totals does, only recover those'],
+    async damage(site) {
+      await site.send(REUSED);
+      const { stdout, stderr } = await site.run('doctor');
+      return stdout + stderr;
+    },
+    follow: async (site) => site.import(await site.printRejects()),
+    accept: 'rejects=1',
+    usage: [REUSED],
+  },
+  {
+    title: 'rejects that retention has deleted',
+    cause: 'deleted-rejects',
+    message: /take unbilled usage from tidemark documents .*; only then clear them/,
+    manual: ['operating/repair.md', '.id as $id | .text | fromjson | .event_id = $id'],
+    prepare: (site) => site.enableRetention(),
+    async damage(site) {
+      await site.send(REUSED, { ...EXTRA, event_id: undefined });
+      await site.deleteOps('0.calls_rejected');
+    },
+    async follow(site) {
+      const printed = await site.tidemark('documents', '0.calls_rejected', '--records', '--wait');
+      const rejects = parseLines<{ id: string; text: string }>(printed);
+      await site.import(rejects.map(({ id, text }) => ({ ...JSON.parse(text), event_id: id })));
+      await site.tidemark('erase', '0.calls_rejected', '--yes');
+    },
+    usage: [REUSED, EXTRA],
+  },
+  {
+    title: 'an event that the log cannot hold',
+    cause: 'dead-letters',
+    message: /replay them; if that fails, send each again with a new id before you drop it/,
+    manual: ['operating/running.md', 'import it with a **new id**'],
+    store: 'dynamodb',
+    damage: (site) => site.send({ ...EXTRA, prompt: 'x'.repeat(450_000) }),
+    async follow(site) {
+      expect(await site.run('dlq', 'replay', 'all')).toMatchObject({ code: 1 });
+      const id = String(JSON.parse(await site.tidemark('dlq', 'list', '--json')).id);
+      const { data } = JSON.parse(JSON.parse(await site.tidemark('dlq', 'show', id, '--json')).body);
+      await site.import([{ ...data, prompt: undefined, event_id: RESENT.event_id }]);
+      await site.tidemark('dlq', 'drop', id);
+    },
+    usage: [RESENT],
+  },
+  {
+    title: 'a seq that another relay took and never used',
+    cause: 'skipped-ops',
+    message: /may still arrive in 1 skipped seqs/,
+    manual: ['invoices.md', 'Accept it, and resend nothing'],
+    store: 'dynamodb',
+    prepare: (site) => site.set({ FOLD_ADD_ERA_GRACE_SECS: '1' }),
+    async damage(site) {
+      const takeSeq = new UpdateItemCommand({
+        TableName: site.env.RELAY_DYNAMODB_TABLE,
+        Key: { stream_id: { S: '0.calls' }, seq: { N: '0' } },
+        UpdateExpression: 'ADD next_seq :one',
+        ExpressionAttributeValues: { ':one': { N: '1' } },
+      });
+      await site.servers.client.send(takeSeq);
+      await site.send(EXTRA);
+    },
+    accept: 'skipped-ops=1',
+    usage: [EXTRA],
+  },
+  {
+    title: 'an ingest with a stray queue',
+    cause: null,
+    manual: ['operating/alerts.md', 'run one more relay with the wrong queue and the right log'],
+    store: 'postgres',
+    async damage(site) {
+      await site.stop(['ingest']);
+      site.set({ TIDEMARK_BROKER: 'embedded', TIDEMARK_DATA: site.path('stray') });
+      await site.start(['ingest']);
+      await site.send(EXTRA);
+    },
+    async follow(site) {
+      await site.stop(['ingest']);
+      site.set({ TIDEMARK_BROKER: 'postgres', TIDEMARK_DATA: site.path('data') });
+      await site.start(['ingest']);
+      const relay = await site.addReplica('relay', { TIDEMARK_BROKER: 'embedded', TIDEMARK_DATA: site.path('stray') });
+      await untilPasses(async () => {
+        const response = await fetch(`${relay.url}/v1/intake?wait=5`);
+        expect(await response.json()).toEqual({ pending: 0 });
+      });
+      await relay.process.stop();
+    },
+    usage: [EXTRA],
+  },
+  {
+    title: 'a stray data folder',
+    cause: null,
+    manual: ['operating/troubleshooting.md', 'First save the events that have arrived in the new folder'],
+    async damage(site) {
+      await restartWith(site, { TIDEMARK_DATA: site.path('stray') });
+      await site.send(FEBRUARY, EXTRA);
+    },
+    async follow(site) {
+      await site.untilFolded();
+      const ops = parseLines<{ value: string }>(await site.tidemark('pull', '0.calls', '--json'));
+      await restartWith(site, { TIDEMARK_DATA: site.path('data') });
+      await site.import(ops.map(({ value }) => JSON.parse(value)));
+    },
+    usage: [EXTRA],
+  },
+];
+
+const OF_ERASURES: readonly Repair[] = [
+  {
+    title: 'an import that leaves voided events out',
+    cause: 'changed',
+    message: /the table has voids and was erased/,
+    manual: ['operating/repair.md', '**Leave out the voided events**'],
+    async damage(site) {
+      await voidMistake(site);
+      await site.eraseAndImport([JANUARY, FEBRUARY, CORRECTED]);
+    },
+    accept: 'changed=1',
+    usage: [CORRECTED],
+  },
+  {
+    title: 'an import that brings a voided event back',
+    cause: 'changed',
+    message: /void those by id, and then accept this/,
+    manual: ['operating/repair.md', 'first void it by its id'],
+    async damage(site) {
+      await voidMistake(site);
+      await site.eraseAndImport([JANUARY, FEBRUARY, MISTAKE, CORRECTED]);
+    },
+    follow: (site) => site.voidEvents({ event_id: MISTAKE.event_id }),
+    accept: 'changed=1',
+    usage: [CORRECTED],
+  },
+  {
+    title: 'deleted ops without a backup',
+    cause: 'deleted-ops',
+    message: /save the rejects, run tidemark erase, and import all events of the table again, except voided ones/,
+    manual: ['operating/repair.md', '**It needs your own copy of all events of the table**'],
+    prepare: (site) => site.enableRetention(),
+    async damage(site) {
+      await voidMistake(site);
+      await site.send(REUSED);
+      await deleteUncounted(site);
+    },
+    follow: async (site) =>
+      site.eraseAndImport([JANUARY, FEBRUARY, CORRECTED, EXTRA, MARCH, ...(await site.printRejects())]),
+    accept: 'changed=1',
+    usage: [CORRECTED, EXTRA, REUSED],
+  },
+  {
+    title: 'deleted ops that no view has counted',
+    cause: 'deleted-ops',
+    message: /restore a backup/,
+    manual: ['operating/alerts.md', 'both log and views from a backup that has the ops'],
+    prepare: (site) => site.enableRetention(),
+    async damage(site) {
+      await site.deleteOps('0.calls');
+      await deleteUncounted(site, () => site.tidemark('backup', 'backup'));
+    },
+    follow: restoreBackup,
+    accept: 'restores=1',
+    usage: [EXTRA],
+  },
+  {
+    title: 'deleted ops whose views were lost',
+    cause: 'deleted-ops',
+    message: /restore a backup/,
+    manual: ['operating/alerts.md', 'put back the latest backup of the views'],
+    prepare: (site) => site.enableRetention(),
+    async damage(site) {
+      await site.deleteOps('0.calls');
+      await site.tidemark('backup', 'backup');
+      await site.send(EXTRA);
+      await site.stop(['fold-worker']);
+      removeViews(site);
+      await site.start(['fold-worker']);
+    },
+    async follow(site) {
+      await site.stop(['fold-worker']);
+      removeViews(site);
+      cpSync(site.path('backup/views.sqlite'), site.path('data/views.sqlite'));
+      await site.start(['fold-worker']);
+    },
+    usage: [EXTRA],
+  },
+  {
+    title: 'a restore from before a void',
+    cause: 'restores',
+    message: /send them again, except voided and erased ones/,
+    manual: ['operating/backup.md', 'leave its events out of the resend'],
+    async damage(site) {
+      await site.tidemark('backup', 'backup');
+      await voidMistake(site);
+      await restoreBackup(site);
+    },
+    follow: (site) => site.send(FEBRUARY, CORRECTED),
+    accept: 'restores=1',
+    usage: [CORRECTED],
+  },
+  {
+    title: 'a restore from before an erasure',
+    cause: 'restores',
+    message: /send them again, except voided and erased ones/,
+    manual: ['operating/backup.md', 'resend only the events that came after the erasure'],
+    early: [MISTAKE],
+    async damage(site) {
+      await site.tidemark('backup', 'backup');
+      await site.eraseAndImport([JANUARY, FEBRUARY]);
+      await site.send(EXTRA);
+      await restoreBackup(site);
+    },
+    async follow(site) {
+      await site.eraseAndImport([JANUARY, FEBRUARY]);
+      await site.send(EXTRA);
+    },
+    accept: 'restores=1',
+    usage: [EXTRA],
+  },
+  {
+    title: 'an older queue that brings an erased event back',
+    cause: 'queue-losses',
+    message: /another erasure also takes all later events[^]*again, except voided and erased ones/,
+    manual: ['operating/repair.md', '**Another erasure would also take all later events**'],
+    async damage(site) {
+      await site.stop(['relay']);
+      await site.send(MISTAKE);
+      await site.stop();
+      cpSync(site.path('data/queue'), site.path('older-queue'), { recursive: true });
+      await site.start();
+      await site.eraseAndImport([JANUARY, FEBRUARY]);
+      await site.send(EXTRA);
+      await site.untilFolded();
+      await site.stop();
+      rmSync(site.path('data/queue'), { recursive: true });
+      cpSync(site.path('older-queue'), site.path('data/queue'), { recursive: true });
+      await site.start();
+      await site.untilFolded();
+      expect(await site.tidemark('pull', '0.calls')).toContain(MISTAKE.event_id);
+      return JSON.stringify(await site.get('ingest', '/readyz'));
+    },
+    follow: (site) => site.eraseAndImport([JANUARY, FEBRUARY, EXTRA]),
+    accept: 'queue-losses=1',
+    usage: [EXTRA],
+  },
+  {
+    title: 'an erased record after a change of the broker',
+    cause: null,
+    manual: ['operating/running.md', 'so give it a new id. Do not repeat the erasure'],
+    store: 'postgres',
+    async damage(site) {
+      await site.send(EXTRA);
+      await site.eraseAndImport([JANUARY, FEBRUARY]);
+      await site.untilFolded();
+      await restartWith(site, { TIDEMARK_BROKER: 'nats', NATS_URL: site.servers.nats, TIDEMARK_NATS_PREFIX: 'other' });
+      expect(await site.send(EXTRA)).toMatchObject({ duplicates: 1 });
+    },
+    follow: (site) => site.send(RESENT),
+    usage: [RESENT],
+  },
+  {
+    title: 'a wrong erasure',
+    cause: 'changed',
+    message: /as after an erasure or a restore/,
+    manual: ['operating/repair.md', 'Repeat the last two commands for `0.rides_rejected`'],
+    async damage(site) {
+      await site.send(REUSED);
+      await voidMistake(site);
+      await site.untilFolded();
+      await site.tidemark('backup', 'backup');
+      await site.send(EXTRA);
+      await site.tidemark('erase', 'calls', '--yes');
+    },
+    async follow(site) {
+      await using copy = new BilledSite(null);
+      await copy.tidemark('restore', site.path('backup'), '--leave-archive');
+      await copy.start(['relay']);
+      for (const stream of ['0.calls', '0.calls_rejected'])
+        await site.tidemark('push', stream, site.write('ops.ndjson', await copy.tidemark('pull', stream, '--json')));
+      await site.send(CORRECTED, EXTRA);
+      await site.import(await site.printRejects());
+    },
+    accept: 'changed=1,rejects=1',
+    usage: [REUSED, CORRECTED, EXTRA],
+  },
+];
+
+export const REPAIRS: readonly Repair[] = [...OF_EVENTS, ...OF_DEFINITIONS, ...OF_UNSTORED, ...OF_ERASURES];
+
+/** Enough events of one time to reach both partitions. The first has the right number of seats. */
+function tiedCalls(): Call[] {
+  return Array.from({ length: 6 }, (_, seats) => call(`tied-${seats}`, 2, 1000, { time: '2025-02-20', seats }));
+}
+
+function removeViews(site: BilledSite): void {
+  for (const name of readdirSync(site.path('data')))
+    if (name.startsWith('views.sqlite')) rmSync(site.path(`data/${name}`));
+}
+
+async function restartWith(site: BilledSite, settings: NodeJS.ProcessEnv): Promise<void> {
+  await site.stop();
+  site.set(settings);
+  await site.start();
+}
+
+async function voidMistake(site: BilledSite): Promise<void> {
+  await site.send(MISTAKE);
+  await site.voidEvents({ model: 'large' });
+  await site.send(CORRECTED);
+}
+
+/** Retention deletes `EXTRA` while the fold-worker is down, and no longer registered. */
+async function deleteUncounted(site: BilledSite, beforeDeletion?: () => Promise<unknown>): Promise<void> {
+  await site.untilFolded();
+  await untilPasses(async () => expect(await site.tidemark('log', 'readers')).toMatch(/registered folds: fold/));
+  await site.stop(['fold-worker']);
+  await site.send(EXTRA, MARCH);
+  await beforeDeletion?.();
+  await site.tidemark('log', 'readers', '--remove', 'fold');
+  await site.deleteOps('0.calls');
+  await site.start(['fold-worker']);
+}
+
+async function restoreBackup(site: BilledSite): Promise<void> {
+  await site.stop();
+  await site.tidemark('restore', 'backup', '--replace');
+  await site.start();
+}
