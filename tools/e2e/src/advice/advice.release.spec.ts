@@ -6,6 +6,8 @@ import { FEBRUARY, JANUARY, MARCH, REPAIRS } from './repairs.ts';
 
 type Row = BilledSite['billed'][number];
 
+const SAVED = { code: 0, stdout: expect.any(String), stderr: expect.stringContaining('saved as') };
+
 let servers: Servers;
 
 jest.setTimeout(300_000);
@@ -15,18 +17,19 @@ beforeAll(async () => {
 });
 afterAll(() => servers.stop());
 
-test.each(REPAIRS.map((repair) => [repair.title, repair] as const))(
+// The rows run concurrently, because retention waits a minute before its first deletion.
+test.concurrent.each(REPAIRS.map((repair) => [repair.title, repair] as const))(
   'INV-3: the advice for %s ends with right invoices',
   async (_title, repair) => {
     const { store = 'sqlite', cause, message, early = [], options = [], accept, latest } = repair;
     await using site = new BilledSite(servers);
-    site.set(settingsOf(store, servers));
+    site.set({ ...settingsOf(store, servers), TIDEMARK_NATS_PREFIX: `advice${REPAIRS.indexOf(repair)}` });
     await createStore(site, store);
     site.define({});
     await repair.prepare?.(site);
     await site.start();
     await site.send(JANUARY, FEBRUARY, ...early);
-    expect(await site.bill(1, ['--first'])).toMatchObject({ code: 0 });
+    expect(await site.bill(1, ['--first'])).toEqual(SAVED);
 
     const output = await repair.damage(site);
     let advice = typeof output === 'string' ? output : '';
@@ -41,8 +44,8 @@ test.each(REPAIRS.map((repair) => [repair.title, repair] as const))(
     await repair.follow?.(site);
     await site.send(MARCH);
     const february = await site.bill(2, accept ? [...options, `--accept=${accept}`] : options);
-    expect(february).toEqual({ code: 0, stdout: expect.any(String), stderr: expect.any(String) });
-    expect(await site.bill(3, options)).toEqual({ code: 0, stdout: expect.any(String), stderr: expect.any(String) });
+    expect(february).toEqual(SAVED);
+    expect(await site.bill(3, options)).toEqual(SAVED);
 
     const calls = [JANUARY, FEBRUARY, MARCH, ...repair.usage];
     const usage = addUp(calls.map(({ customer, cents }) => ({ customer, count: 1, sum: { cents } })));

@@ -23,6 +23,8 @@ export function parseLines<T>(text: string): T[] {
 export class BilledSite extends Deployment {
   /** The rows of all saved invoices. */
   readonly billed: { customer: string; count: number; sum: { cents: number | null }; latest?: object }[] = [];
+  /** The `--by` of the invoices. */
+  by = 'customer';
   #table: Record<string, unknown> = { id_field: 'event_id', require_id: true, revision: 0, totals: { usage: USAGE } };
 
   constructor(servers: Servers | null) {
@@ -79,7 +81,7 @@ export class BilledSite extends Deployment {
     });
   }
 
-  /** Must be called before the services start. With an archive, the first deletion does not wait a minute. */
+  /** Must be called before the services start. */
   enableRetention(): void {
     this.set({ RELAY_RETENTION_FILE: this.write('retention.json', { rules: [] }), RELAY_RETENTION_SECS: '1' });
     this.set({ TIDEMARK_ARCHIVE: `file://${this.path('archive')}`, FOLD_SWEEP_SECS: '10' });
@@ -99,7 +101,16 @@ export class BilledSite extends Deployment {
   /** Bills a month of 2025. */
   async bill(month: number, options: readonly string[] = [], folder = 'invoices'): Promise<Outcome> {
     const period = `--month=2025-0${month}`;
-    const outcome = await this.run('invoice', 'calls', 'usage', folder, '--by=customer', period, '--json', ...options);
+    const outcome = await this.run(
+      'invoice',
+      'calls',
+      'usage',
+      folder,
+      `--by=${this.by}`,
+      period,
+      '--json',
+      ...options,
+    );
     this.billed.push(...parseLines<BilledSite['billed'][number]>(outcome.stdout));
     return outcome;
   }

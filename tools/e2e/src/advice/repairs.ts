@@ -2,7 +2,7 @@
 import { cpSync, readdirSync, rmSync } from 'node:fs';
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb';
 import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
-import { SECOND_RELEASE } from '@tidemark/tools-services';
+import { THIRD_RELEASE } from '@tidemark/tools-services';
 import type { Store } from '../model/model.ts';
 import { untilPasses } from '../testing/deployment.ts';
 import { buildRelease, current } from '../testing/release.ts';
@@ -133,7 +133,10 @@ const OF_EVENTS: readonly Repair[] = [
     cause: 'shortened',
     message: /its figures are right/,
     manual: ['invoices.md', 'Accept it, because the figures are right'],
-    prepare: (site) => site.define({ totals: { usage: { ...USAGE, by: [...USAGE.by, 'url'] } } }),
+    prepare(site) {
+      site.by = 'customer,url';
+      site.define({ totals: { usage: { ...USAGE, by: [...USAGE.by, 'url'] } } });
+    },
     damage: (site) => site.send({ ...EXTRA, url: 'q'.repeat(700) }),
     accept: 'shortened=1',
     usage: [EXTRA],
@@ -184,7 +187,7 @@ const OF_DEFINITIONS: readonly Repair[] = [
     async damage(site) {
       await site.stop(['fold-worker']);
       removeViews(site);
-      await site.switchTo(await buildRelease(SECOND_RELEASE), ['fold-worker']);
+      await site.switchTo(await buildRelease(THIRD_RELEASE), ['fold-worker']);
       await untilPasses(() => site.get('fold-worker', '/v1/streams/0.calls/watermark?min_seq=2&wait=20'));
       await site.switchTo(current, ['fold-worker']);
     },
@@ -512,7 +515,7 @@ const OF_ERASURES: readonly Repair[] = [
       await site.send(EXTRA);
       await site.eraseAndImport([JANUARY, FEBRUARY]);
       await site.untilFolded();
-      await restartWith(site, { TIDEMARK_BROKER: 'nats', NATS_URL: site.servers.nats, TIDEMARK_NATS_PREFIX: 'other' });
+      await restartWith(site, { TIDEMARK_BROKER: 'nats', NATS_URL: site.servers.nats });
       expect(await site.send(EXTRA)).toMatchObject({ duplicates: 1 });
     },
     follow: (site) => site.send(RESENT),
@@ -521,7 +524,7 @@ const OF_ERASURES: readonly Repair[] = [
   {
     title: 'a wrong erasure',
     cause: 'changed',
-    message: /as after an erasure or a restore/,
+    message: /the table has voids and was erased/,
     manual: ['operating/repair.md', 'Repeat the last two commands for `0.rides_rejected`'],
     async damage(site) {
       await site.send(REUSED);
