@@ -45,5 +45,5 @@ test.each<[Partial<FoldRules>, string[]]>([
 
 test('QRY-7: no removal is offered if the voids differ, and the error says what an erasure deletes', async () => {
   const rig = await diverge({ void: [VOID] }, 'all');
-  await expect(rig.query(NAME)).rejects.toThrow(/neither can be rebuilt; import .*erase, which deletes all events/);
+  await expect(rig.query(NAME)).rejects.toThrow(/neither can be rebuilt; import .*the erasure deletes all events/);
 });

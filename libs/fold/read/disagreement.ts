@@ -22,7 +22,9 @@ const NO_FILE =
   'its totals stay active, but this fold-worker has no file of its table; check TIDEMARK_TABLES_DIR, or end the totals with a file that has none and a higher "revision"';
 const OPS_DELETED =
   'because ops were deleted from the log, so the earlier totals stay active; undo the change, or import the events into a new table';
-const IMPORT_AGAIN = `import your own copy of the events into a new table, or ${REIMPORT_FIX}`;
+const IMPORT_AGAIN =
+  `import the events into a new table, or ${REIMPORT_FIX}; ` +
+  'the erasure deletes all events, documents and totals of the table, so you need your own copy';
 
 /**
  * Says why the epoch does not get the totals of the table's file, and what to do. Returns null if it has them, or is
