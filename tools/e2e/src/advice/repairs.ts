@@ -137,9 +137,10 @@ const OF_EVENTS: readonly Repair[] = [
       site.by = 'customer,url';
       site.define({ totals: { usage: { ...USAGE, by: [...USAGE.by, 'url'] } } });
     },
+    early: [{ ...CORRECTED, url: '/short' }],
     damage: (site) => site.send({ ...EXTRA, url: 'q'.repeat(700) }),
     accept: 'shortened=1',
-    usage: [EXTRA],
+    usage: [CORRECTED, EXTRA],
   },
   {
     title: 'a refund that the filter of the total leaves out',
@@ -276,7 +277,7 @@ const OF_UNSTORED: readonly Repair[] = [
   {
     title: 'rejects that retention has deleted',
     cause: 'deleted-rejects',
-    message: /take unbilled usage from tidemark documents .*; only then clear them/,
+    message: /from tidemark documents .* not also from table rejects print.*; only then clear them/,
     manual: ['operating/repair.md', '.id as $id | .text | fromjson | .event_id = $id'],
     prepare: (site) => site.enableRetention(),
     async damage(site) {
