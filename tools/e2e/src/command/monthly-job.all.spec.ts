@@ -87,6 +87,17 @@ async function countGroupsRead(): Promise<number[]> {
   return counts;
 }
 
+/** Returns the command line of an example CronJob, with the addresses of this site. */
+function commandOfCronJob(file: string): string {
+  const manifest = readFileSync(path.join(root, 'docs/examples', file), 'utf8');
+  const [container] = YAML.parse(manifest).spec.jobTemplate.spec.template.spec.containers;
+  return [...container.command, ...container.args]
+    .map((word) => `'${word}'`)
+    .join(' ')
+    .replace('http://tidemark-relay:8787', site.urls.relay)
+    .replace('http://tidemark-fold-worker:8789', site.urls.fold);
+}
+
 beforeAll(async () => {
   await buildServices();
   site = await newSite();
@@ -96,7 +107,11 @@ beforeAll(async () => {
     path.join(site.folder, 'old-bill.sh'),
     SCRIPT.replace('first=2026', 'first=2024').replace(/^mv .*/m, ''),
   );
-  const tables = [...SCRIPT_TABLES, ...GUIDE.match(/^tidemark table total calls activity.*/gm)!];
+  const tables = [
+    ...SCRIPT_TABLES,
+    ...GUIDE.match(/^tidemark table total calls activity.*/gm)!,
+    ...GUIDE.match(/^tidemark table \w+ jobs.*/gm)!,
+  ];
   expect(await bash(tables.join('\n'))).toMatchObject({ code: 0 });
   const file = path.join(site.folder, 'tables/0/tables/calls.json');
   writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), sender: { format: 'json' } }));
@@ -141,18 +156,28 @@ test('QRY-8: the script of 0.4.0 bills each event once, and a reject fails only 
 }, 120_000);
 
 test("INV-3: the guide's job and its CronJob bill from the script's total, and a reject is accepted once", async () => {
-  const manifest = readFileSync(path.join(root, 'docs/examples/invoice-cronjob.yaml'), 'utf8');
-  const [container] = YAML.parse(manifest).spec.jobTemplate.spec.template.spec.containers;
-  const cronJob = [...container.command, ...container.args]
-    .join(' ')
-    .replace('http://tidemark-relay:8787', site.urls.relay)
-    .replace('http://tidemark-fold-worker:8789', site.urls.fold);
+  const cronJob = commandOfCronJob('invoice-cronjob.yaml');
   const job = /^tidemark invoice .* last .*/m.exec(GUIDE)![0];
   const bill = (line: string, month: string) => bash(line.replace('s3://billing/', '').replace('last', month));
   await post(`${site.urls.ingest}/v1/in/0/calls`, REJECT);
   expect((await bill(job, '2026-04 --first')).stderr).toContain('--accept rejects=1\n');
   expect((await bill(job, '2026-04 --first --accept rejects=1')).stdout).toContain('"acme","count":60,');
   expect((await bill(cronJob, '2026-05')).stdout).toContain('"acme","count":34,');
+}, 120_000);
+
+test("INV-3: the guide's CronJob for the 17th bills each cycle once, and is refused if it starts early", async () => {
+  const events = /^echo '.*"cycle"[^|]*\|\n.*/m.exec(GUIDE)![0];
+  const firstInvoices = GUIDE.match(/^tidemark invoice jobs .*/gm)!;
+  expect(await bash([events, ...firstInvoices].join('\n'))).toMatchObject({ code: 0 });
+  const runAt = (time: string) => {
+    const clock = `const now = Date.now, shift = Date.parse("${time}") - now(); Date.now = () => now() + shift;`;
+    const job = commandOfCronJob('cycle-cronjob.yaml').replace('s3://billing/', '');
+    return bash(`export NODE_OPTIONS="--import=data:text/javascript,${encodeURIComponent(clock)}"\n${job}`);
+  };
+  expect(await runAt('2026-03-16T20:00Z')).toMatchObject({ code: 2, stderr: expect.stringContaining('not ended') });
+  const row = '{"period":"2026-02-17/2026-03-17","adjustment":false,"customer":"acme","count":1,"sum":{"price":3.00}}';
+  for (const time of ['2026-03-17T12:05Z', '2026-03-18T12:05Z'])
+    expect(await runAt(time)).toMatchObject({ code: 0, stdout: `${row}\n` });
 }, 120_000);
 
 test("QRY-3: the guide's queries read at most twice as many groups with ten times the history", async () => {

@@ -1,0 +1,33 @@
+# The job of docs/billing.md for one of several billing days. Apply it in the namespace of a release named tidemark.
+# For another day, replace each 17. For the 29th, 30th and 31st, use the schedule '5 12 1 * *'.
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: invoice-17
+spec:
+  # By noon in UTC, the cycle has ended in every zone.
+  schedule: '5 12 17 * *'
+  timeZone: Etc/UTC
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 2
+      activeDeadlineSeconds: 3600
+      template:
+        spec:
+          restartPolicy: Never
+          automountServiceAccountToken: false
+          enableServiceLinks: false
+          securityContext: { runAsNonRoot: true, runAsUser: 1000, seccompProfile: { type: RuntimeDefault } }
+          containers:
+            - name: invoice
+              image: tidemark-relay:0.10.0-dev
+              command: [tidemark, invoice, jobs, usage, 's3://billing/day-17', --by=customer, --month=last, --json]
+              args:
+                - --day=17
+                - '--where={"cycle":17}'
+                - --relay=http://tidemark-relay:8787
+                - --fold=http://tidemark-fold-worker:8789
+              # It has TIDEMARK_TOKEN, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+              envFrom: [{ secretRef: { name: billing } }]
+              securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
