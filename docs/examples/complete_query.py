@@ -35,6 +35,7 @@ JsonObject = dict[str, Any]
 
 # Bounds of arrival are left out, because a cutoff needs a further wait until it has passed on every clock.
 PARAMETERS = ("from", "to", "window", "by", "distinct", "where", "order")
+DEAD_LETTERS_FIX = "replay them; if that fails, send each again with a new id before you drop it"
 POLL_SECONDS = 0.2
 CLOCK_SKEW_SECONDS = 1
 FOLD_WAIT_SECONDS_MAX = 55
@@ -93,7 +94,7 @@ class Tidemark:
     def _check_dead_letters(self, table: str) -> None:
         for letter in self._list_dead_letters():
             if letter["table"] in (table, f"{table}_rejected"):
-                raise QueryFailed(f"{table} has dead letters: see tidemark dlq list, and replay or drop them")
+                raise QueryFailed(f"{table} has dead letters: see tidemark dlq list, and {DEAD_LETTERS_FIX}")
 
     def _list_dead_letters(self) -> Iterator[JsonObject]:
         after = 0
@@ -111,18 +112,20 @@ class Tidemark:
         intake = self._get(self.relay, ["intake", self.tenant, table])
         if intake["has_rejects"]:
             raise QueryFailed(
-                f"{table} has rejects: import what tidemark table rejects prints, "
-                f"and run tidemark erase {stream}_rejected"
+                f"{table} has rejects: review and import the output of "
+                f"tidemark table rejects {table} print --new-ids --skip-retries, "
+                f"and then run tidemark erase {stream}_rejected"
             )
         if intake["former_dead_letters"]:
-            raise QueryFailed("the former broker has dead letters: set TIDEMARK_BROKER to it, and replay or drop them")
+            raise QueryFailed(f"the former broker has dead letters: set TIDEMARK_BROKER to it, and {DEAD_LETTERS_FIX}")
         losses = [("the queue", loss) for loss in intake["queue_losses"]]
         losses += [("a restore of the log", loss) for loss in intake.get("restores", [])]
         for cause, loss in losses:
             if loss not in self.resent_losses:
                 raise QueryFailed(
                     f"{cause} may have lost events before {loss}: "
-                    "send them again, and give that time as --resent-loss, or in resent_losses"
+                    "send them again, except voided and erased ones, "
+                    "and give that time as --resent-loss, or in resent_losses"
                 )
 
     def _check_rebuild(self, stream: str) -> None:

@@ -106,7 +106,7 @@ export const table: CommandGroup = {
       run: async (call) => (await work()).documents(call),
     },
     rejects: {
-      summary: 'print the records that got a 200 but were not stored, or turn keeping them on or off',
+      summary: 'print the records that were kept as rejects, or turn keeping them on or off',
       args: 'TABLE print|on|off',
       options: {
         'new-ids': 'with print: give a new id to each record whose id is missing, or belongs to another record',
