@@ -11,7 +11,7 @@ import {
 } from './service.ts';
 import type { Uplink } from './uplink.ts';
 
-export interface PostParts<Outcome> {
+export interface EventPostOptions<Outcome> {
   readonly service: Service;
   readonly uplink: Uplink;
   /** The request without its body. */
@@ -35,12 +35,12 @@ interface Line {
 export class Post<Outcome> {
   /** The outcomes, in the order of the records. */
   readonly outcomes: (Outcome | Refused)[] = [];
-  readonly #parts: PostParts<Outcome>;
+  readonly #options: EventPostOptions<Outcome>;
   /** How many records, from the first one, may be stored. */
   #unsure = 0;
 
-  constructor(parts: PostParts<Outcome>) {
-    this.#parts = parts;
+  constructor(options: EventPostOptions<Outcome>) {
+    this.#options = options;
   }
 
   /** Rejects with a ServiceError whose outcome is that of the records which have none of their own. */
@@ -56,7 +56,7 @@ export class Post<Outcome> {
 
   /** Sends the batch in pieces that the uplink can carry. */
   async #store(batch: readonly Line[]): Promise<void> {
-    const { service, uplink, request } = this.#parts;
+    const { service, uplink, request } = this.#options;
     const end = this.outcomes.length + batch.length;
     while (this.outcomes.length < end) {
       const left = batch.slice(this.outcomes.length - end);
@@ -74,7 +74,7 @@ export class Post<Outcome> {
 
   /** False if it failed, and it is time for the next attempt. Throws if there is none. */
   async #attempt(lines: readonly Line[], patience: RetryBudget): Promise<boolean> {
-    const { service, uplink, request, repeats, read } = this.#parts;
+    const { service, uplink, request, repeats, read } = this.#options;
     const body = lines.map(({ text }) => text).join('');
     const bytes = lines.reduce((sum, line) => sum + line.bytes, 0);
     const outcomesIn = (answer: HttpResponse) => resultsIn(answer, lines.length).map(read);

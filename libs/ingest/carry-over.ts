@@ -1,6 +1,6 @@
 import { type Claim, claimedOf, type Deduplicator } from '@tidemark/dedupe';
 
-interface CarryParts {
+interface CarryOptions {
   readonly deduplicator: Pick<Deduplicator, 'reserve' | 'release'>;
   readonly leaseMs: number;
 }
@@ -14,7 +14,7 @@ interface CarryParts {
  * erasures. If it rejects, it has released the claims.
  */
 export async function carryOver(
-  { deduplicator, leaseMs }: CarryParts,
+  { deduplicator, leaseMs }: CarryOptions,
   claims: readonly Claim[],
   earlier: readonly bigint[],
   retentionMs: number,

@@ -3,7 +3,7 @@ export type { MoveEnd } from './move/ends.ts';
 export { type Moved, moveLog, type MoveProgress } from './move/move.ts';
 export { unsealLog } from './move/marks.ts';
 export { byStream, pagesOf } from './pages.ts';
-export type { LifetimeParts } from './parts.ts';
+export type { LifetimeOptions } from './options.ts';
 export { Gone, wholeLog } from './read/whole-log.ts';
 export { AutoRecover, leaveArchive } from './restore/auto-recover.ts';
 export { recogniseCopy } from './restore/copy.ts';

@@ -3,7 +3,7 @@
  */
 import { highest } from '@tidemark/kernel';
 import type { SeenOp, Segment, StreamSlice, StreamLifetime } from '@tidemark/op-store';
-import { changeStream, type LifetimeParts } from './parts.ts';
+import { changeStream, type LifetimeOptions } from './options.ts';
 
 const PAGE_STREAMS = 1000;
 /** The page size of a background walk. It is small because requests wait while a page is decoded. */
@@ -38,7 +38,7 @@ export async function* pagesOf<Item extends { readonly stream: string }>(
  * each step of a request to the same process would wait for another page.
  */
 export async function* restingPagesOf<Item extends { readonly stream: string }>(
-  { clock, sleeper }: Pick<LifetimeParts, 'clock' | 'sleeper'>,
+  { clock, sleeper }: Pick<LifetimeOptions, 'clock' | 'sleeper'>,
   list: List<Item>,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<readonly Item[]> {
@@ -57,7 +57,7 @@ export async function* byStream<Item extends { readonly stream: string }>(list: 
   for await (const page of pagesOf(list)) yield* page;
 }
 
-export async function readLifetimes({ lifetime }: LifetimeParts, streams: readonly string[]): Promise<Lives> {
+export async function readLifetimes({ lifetime }: LifetimeOptions, streams: readonly string[]): Promise<Lives> {
   const lives = streams.length === 0 ? [] : await lifetime.streams(streams);
   return new Map(streams.map((stream, nth) => [stream, lives[nth]!]));
 }
@@ -67,11 +67,11 @@ export async function readLifetimes({ lifetime }: LifetimeParts, streams: readon
  * and return null for a lifetime that already has its changes.
  */
 export async function changeEach(
-  parts: LifetimeParts,
+  options: LifetimeOptions,
   lives: Lives,
   decide: (life: StreamLifetime, stream: string) => Partial<StreamLifetime> | null,
 ): Promise<void> {
-  const { lifetime } = parts;
+  const { lifetime } = options;
   const changed: Lives = new Map();
   for (const [stream, life] of lives) {
     const changes = decide(life, stream);
@@ -79,7 +79,7 @@ export async function changeEach(
   }
   if (lifetime.kind === 'transactional' && changed.size > 0) {
     await lifetime.saveEach(changed);
-    for (const [stream, life] of await readLifetimes(parts, [...changed.keys()])) lives.set(stream, life);
+    for (const [stream, life] of await readLifetimes(options, [...changed.keys()])) lives.set(stream, life);
   }
   for (const stream of changed.keys()) {
     if (decide(lives.get(stream)!, stream) === null) continue;
@@ -88,13 +88,13 @@ export async function changeEach(
 }
 
 /** Returns the listed segments of the streams that have few segments and have given up none. */
-export async function shortLists(parts: LifetimeParts, all: Lives): Promise<Map<string, Segment[]>> {
+export async function shortLists(options: LifetimeOptions, all: Lives): Promise<Map<string, Segment[]>> {
   const lives = [...all].filter(([, { givenUp = [] }]) => givenUp.length === 0);
   const lists = new Map(lives.map(([stream]): [string, Segment[]] => [stream, []]));
   let open = lives.map(([stream, life]) => ({ stream, after: goneThrough(life), listed: life.listed }));
   for (let round = 0; round < SHORT_LIST_SEGMENTS_MAX; round++) {
     open = open.filter(({ after, listed }) => after < listed);
-    const segments = await parts.lifetime.segmentsAbove(open);
+    const segments = await options.lifetime.segmentsAbove(open);
     for (const [nth, place] of open.entries()) {
       const segment = segments[nth];
       if (segment) lists.get(place.stream)!.push(segment);
@@ -110,7 +110,7 @@ export const goneThrough = (life: StreamLifetime): bigint => highest(life.erased
 
 /** Yields the short ranges in order, with their ops. Yields nothing if the store cannot read several ranges at once. */
 export async function* shortRanges(
-  { lifetime, sleeper }: LifetimeParts,
+  { lifetime, sleeper }: LifetimeOptions,
   ranges: readonly StreamSlice[],
 ): AsyncGenerator<StreamSlice & { readonly ops: readonly SeenOp[] }> {
   if (lifetime.kind !== 'transactional' || ranges.length === 0) return;

@@ -2,7 +2,7 @@ import { type Clock, mapConcurrent, type Random } from '@tidemark/kernel';
 import { partitionNames } from '@tidemark/wire';
 import { type ConsumerStore, randomToken } from './consumers.ts';
 
-interface CopyParts {
+interface CopyOptions {
   readonly consumers: Pick<ConsumerStore, 'ofStream' | 'save'>;
   readonly clock: Clock;
   readonly random: Random;
@@ -15,7 +15,7 @@ const SAVES_MAX = 8;
  * layout is stored.
  */
 export async function copyConsumers(
-  { consumers, clock, random }: CopyParts,
+  { consumers, clock, random }: CopyOptions,
   table: string,
   partitions: number,
 ): Promise<void> {

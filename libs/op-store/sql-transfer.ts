@@ -52,7 +52,7 @@ export interface SqlMoves {
   assertStorable(stream: string, texts?: Readonly<Record<string, string>>): void;
 }
 
-export interface SqlTransferParts {
+export interface SqlTransferOptions {
   readonly database: SqlDatabase;
   readonly moves: SqlMoves;
   readonly opStore: Pick<OpStore, 'streams' | 'floor'>;
@@ -65,21 +65,21 @@ const PAGE_ROWS = 1000;
 export const rawSql = (text: string): Sql => ({ text, values: [] });
 
 export class SqlTransfer implements LogTransfer {
-  readonly #parts: SqlTransferParts;
+  readonly #options: SqlTransferOptions;
 
-  constructor(parts: SqlTransferParts) {
-    this.#parts = parts;
+  constructor(options: SqlTransferOptions) {
+    this.#options = options;
   }
 
   async mark(): Promise<MoveMark | null> {
-    const { database, moves } = this.#parts;
+    const { database, moves } = this.#options;
     if ((await database.read(moves.hasTable)).length === 0) return null;
     const [row] = await database.read(sql`SELECT version, state, details FROM log_move WHERE version > 0`);
     return row ? ({ ...decodeState(row[2] as string), version: row[0], state: row[1] } as MoveMark) : null;
   }
 
   async saveMark({ version, state, ...details }: MoveMark): Promise<boolean> {
-    const { database, moves } = this.#parts;
+    const { database, moves } = this.#options;
     await moves.createTable();
     const isSaved = await database.write(null, [
       sql`
@@ -95,7 +95,7 @@ export class SqlTransfer implements LogTransfer {
 
   /** The first ids of all lists together are the next page. */
   async *streams(): AsyncGenerator<string[]> {
-    const { database, moves, opStore, lifetime } = this.#parts;
+    const { database, moves, opStore, lifetime } = this.#options;
     const tables = ['stream_erasures', 'prefix_claims', ...((await lifetime.log()) ? ['stream_lifetimes'] : [])];
     for (let after: string | null = null; ;) {
       const found: Set<string> = new Set((await opStore.streams(after, PAGE_ROWS)).map(({ stream }) => stream));
@@ -114,14 +114,14 @@ export class SqlTransfer implements LogTransfer {
   }
 
   erasedThrough(stream: string): Promise<bigint> {
-    return this.#parts.opStore.floor(stream);
+    return this.#options.opStore.floor(stream);
   }
 
   async *keptIds(stream: string, after: bigint, through: bigint): AsyncGenerator<KeptId[]> {
     if (through <= after) return;
     for await (const rows of this.#pages<bigint>('cut_ops', 'op_id', 'seq', sql`stream = ${numberOf(stream)}`))
       yield rows.filter(([, seq]) => seq > after && seq <= through).map(([opId, seq]) => ({ opId, seq }));
-    for await (const ids of this.#parts.database.packs?.ids(stream) ?? [])
+    for await (const ids of this.#options.database.packs?.ids(stream) ?? [])
       yield ids.filter(({ seq }) => seq > after && seq <= through);
   }
 
@@ -131,11 +131,11 @@ export class SqlTransfer implements LogTransfer {
   }
 
   filler(mark: MoveMark): LogFiller {
-    return new SqlFiller(this.#parts, this, mark);
+    return new SqlFiller(this.#options, this, mark);
   }
 
   async *#pages<Value>(table: string, key: string, value: string, where: Sql): AsyncGenerator<[string, Value][]> {
-    const { database, moves } = this.#parts;
+    const { database, moves } = this.#options;
     const select = rawSql(`SELECT ${key}, ${value} FROM ${table}`);
     for (let after: string | null = null; ;) {
       const page: Sql = sql`${select} WHERE ${where} AND ${moves.above(table, key, after)} LIMIT ${PAGE_ROWS}`;
@@ -148,28 +148,28 @@ export class SqlTransfer implements LogTransfer {
 }
 
 class SqlFiller implements LogFiller {
-  readonly #parts: SqlTransferParts;
+  readonly #options: SqlTransferOptions;
   readonly #transfer: LogTransfer;
   readonly #mark: MoveMark;
 
-  constructor(parts: SqlTransferParts, transfer: LogTransfer, mark: MoveMark) {
-    this.#parts = parts;
+  constructor(options: SqlTransferOptions, transfer: LogTransfer, mark: MoveMark) {
+    this.#options = options;
     this.#transfer = transfer;
     this.#mark = mark;
   }
 
   assertHolds(stream: string): void {
-    this.#parts.moves.assertStorable(stream);
+    this.#options.moves.assertStorable(stream);
   }
 
   async putOps(stream: string, ops: readonly SequencedOp[]): Promise<void> {
-    const { moves } = this.#parts;
+    const { moves } = this.#options;
     const rows = ops.map(({ seq, op }) => [stream, seq, ...cellsOf([op])]);
     await this.#write(moves.insert(`stream_ops (stream_id, seq, ${await moves.opColumns()})`, rows));
   }
 
   async removeOps(stream: string, through: bigint): Promise<void> {
-    const { database } = this.#parts;
+    const { database } = this.#options;
     for (let after = 0n; ;) {
       const part = sql`
         SELECT seq FROM stream_ops WHERE stream_id = ${stream} AND seq > ${after} AND seq <= ${through}
@@ -182,7 +182,7 @@ class SqlFiller implements LogFiller {
   }
 
   async putIds(stream: string, ids: readonly KeptId[]): Promise<void> {
-    const { database, moves } = this.#parts;
+    const { database, moves } = this.#options;
     for (const { opId, seq } of ids) moves.assertStorable(stream, { [`the id of the cut op ${seq}`]: opId });
     await this.#write([withNumber(stream)]);
     const [row] = await database.read(sql`SELECT ${numberOf(stream)}`);
@@ -191,7 +191,7 @@ class SqlFiller implements LogFiller {
   }
 
   async removeIds(stream: string, through: bigint): Promise<void> {
-    const { database, lifetime } = this.#parts;
+    const { database, lifetime } = this.#options;
     if ((await lifetime.log()) === null) return;
     for await (const ids of this.#transfer.keptIds(stream, 0n, through)) {
       if (ids.length === 0) continue;
@@ -201,7 +201,7 @@ class SqlFiller implements LogFiller {
   }
 
   async putPrefixes(stream: string, claims: readonly PrefixClaim[]): Promise<void> {
-    const { moves } = this.#parts;
+    const { moves } = this.#options;
     for (const { prefix, replicaUuid } of claims) moves.assertStorable(stream, { prefix, replica_uuid: replicaUuid });
     const rows = claims.map(({ prefix, replicaUuid }) => [stream, prefix, replicaUuid]);
     await this.#write(moves.insert('prefix_claims (stream_id, prefix, replica_uuid)', rows));
@@ -219,7 +219,7 @@ class SqlFiller implements LogFiller {
   putStream(stream: string, _head: bigint, { version, erasedThrough, ...state }: StreamLifetime): Promise<void> {
     const statements: Sql[] = [];
     if (erasedThrough > 0n) {
-      const nowSecs = Math.floor(this.#parts.clock.now() / 1000);
+      const nowSecs = Math.floor(this.#options.clock.now() / 1000);
       statements.push(sql`
         INSERT INTO stream_erasures (stream_id, head, erased_at) VALUES (${stream}, ${erasedThrough}, ${nowSecs})
         ON CONFLICT (stream_id) DO UPDATE SET head = excluded.head`);
@@ -239,7 +239,7 @@ class SqlFiller implements LogFiller {
   }
 
   async putLog({ version: _version, ...state }: LogLifetime, isCut: boolean): Promise<void> {
-    const { database, lifetime } = this.#parts;
+    const { database, lifetime } = this.#options;
     if ((await lifetime.log()) === null) await lifetime.enable();
     const { noteOriginal } = await database.copyMark();
     const base = state.bases.at(-1) ?? 0n;
@@ -251,7 +251,7 @@ class SqlFiller implements LogFiller {
 
   async #write(statements: readonly Sql[]): Promise<void> {
     if (statements.length === 0) return;
-    const { database, moves } = this.#parts;
+    const { database, moves } = this.#options;
     try {
       await database.write(null, moves.passing(this.#mark.version, statements));
     } catch (thrown) {

@@ -1,11 +1,11 @@
 import type { Archive } from '@tidemark/archive';
 import { archivePlace } from '@tidemark/service-kit/settings';
-import type { StoreParts } from './parts.ts';
+import type { StoreOptions } from './options.ts';
 
 /** Opens the archive that TIDEMARK_ARCHIVE names. Returns null if it names none. Messages call it `noun`. */
 export async function openArchive(
   settings: Parameters<typeof archivePlace>[0],
-  { sleeper, random }: Pick<StoreParts, 'sleeper' | 'random'>,
+  { sleeper, random }: Pick<StoreOptions, 'sleeper' | 'random'>,
   noun?: string,
 ): Promise<Archive | null> {
   const place = archivePlace(settings);

@@ -2,7 +2,7 @@ import type { Broker } from '@tidemark/broker';
 import type { PostgresQueues } from '@tidemark/broker/postgres';
 import { type BrokerSettings, natsSettings } from '@tidemark/service-kit/settings';
 import { queueFolder } from './files.ts';
-import type { StoreParts } from './parts.ts';
+import type { StoreOptions } from './options.ts';
 import { type Pool, type PostgresConfig, postgresOptions } from './postgres.ts';
 
 /** What differs between the services that use the broker. */
@@ -29,9 +29,9 @@ export interface BrokerUse {
 export async function openBroker(
   settings: BrokerSettings & { readonly TIDEMARK_DATA: string },
   use: BrokerUse,
-  parts: StoreParts,
+  dependencies: StoreOptions,
 ): Promise<Broker & Partial<PostgresQueues>> {
-  const { clock, sleeper, random, log, reach } = parts;
+  const { clock, sleeper, random, log, reach } = dependencies;
   const { service, check, pool, readsOnly = false, expected } = use;
   switch (settings.TIDEMARK_BROKER) {
     case 'embedded': {
@@ -41,7 +41,7 @@ export async function openBroker(
     }
     case 'postgres': {
       const { connectPostgresBroker } = await import('@tidemark/broker/postgres');
-      const options = { ...postgresOptions(use.postgres, parts), pool };
+      const options = { ...postgresOptions(use.postgres, dependencies), pool };
       return reach(check, 'DATABASE_URL', () => connectPostgresBroker(options));
     }
     case 'nats': {

@@ -4,7 +4,7 @@ import type { SweepReport } from '@tidemark/dedupe/embedded';
 import type { PostgresIds } from '@tidemark/dedupe/postgres';
 import { type BrokerSettings, dynamodbConfig } from '@tidemark/service-kit/settings';
 import { dedupeFolder } from './files.ts';
-import type { StoreParts } from './parts.ts';
+import type { StoreOptions } from './options.ts';
 import { type Pool, postgresOptions } from './postgres.ts';
 import { ingestPostgres, type IngestStoreSettings } from './settings/ingest.ts';
 
@@ -24,9 +24,9 @@ export interface DedupeUse {
 export async function openDeduplicator(
   settings: IngestStoreSettings & Pick<BrokerSettings, 'TIDEMARK_BROKER'>,
   use: DedupeUse,
-  parts: StoreParts,
+  dependencies: StoreOptions,
 ): Promise<MovableDeduplicator & Partial<PostgresIds>> {
-  const { clock, sleeper, random, log, reach } = parts;
+  const { clock, sleeper, random, log, reach } = dependencies;
   switch (settings.INGEST_DEDUPE) {
     case 'embedded': {
       if (settings.TIDEMARK_BROKER !== 'embedded')
@@ -34,12 +34,12 @@ export async function openDeduplicator(
           'ids are stored for this process only: to run several ingest services, set INGEST_DEDUPE to postgres or dynamodb',
         );
       const { connectEmbeddedDeduplicator } = await import('@tidemark/dedupe/embedded');
-      const onSweep = reportSweeps(use.sweepMetrics(), parts);
+      const onSweep = reportSweeps(use.sweepMetrics(), dependencies);
       return connectEmbeddedDeduplicator({ folder: dedupeFolder(settings), clock, sleeper, random, onSweep });
     }
     case 'postgres': {
       const { connectPostgresDeduplicator } = await import('@tidemark/dedupe/postgres');
-      const options = { ...postgresOptions(ingestPostgres(settings), parts), pool: use.pool };
+      const options = { ...postgresOptions(ingestPostgres(settings), dependencies), pool: use.pool };
       return reach('dedupe', 'DATABASE_URL', () => connectPostgresDeduplicator(options));
     }
     case 'dynamodb': {
@@ -60,7 +60,7 @@ export async function openDeduplicator(
   }
 }
 
-function reportSweeps(metrics: SweepMetrics, { log }: StoreParts): (report: SweepReport) => void {
+function reportSweeps(metrics: SweepMetrics, { log }: StoreOptions): (report: SweepReport) => void {
   return (report) => {
     if (report.kind === 'failed') return log.warn({ err: report.fault }, 'deleting expired ids failed; will retry');
     metrics.swept('expired', report.expired);

@@ -6,7 +6,7 @@ import { Fault } from '@tidemark/kernel';
 import { dynamodbConfig } from '@tidemark/service-kit/settings';
 import { APPENDED_TOPIC } from '@tidemark/wire';
 import type { OpLog } from './op-log.ts';
-import type { StoreParts } from './parts.ts';
+import type { StoreOptions } from './options.ts';
 import { feedOf, type FoldStoreSettings } from './settings/fold-worker.ts';
 
 export interface FeedUse {
@@ -24,8 +24,8 @@ export interface FeedUse {
 }
 
 /** Opens the feed that FOLD_FEED selects, or else the one that fits the log. */
-export async function openFeed(settings: FoldStoreSettings, use: FeedUse, parts: StoreParts): Promise<Feed> {
-  const { clock, sleeper, random, log, reach } = parts;
+export async function openFeed(settings: FoldStoreSettings, use: FeedUse, dependencies: StoreOptions): Promise<Feed> {
+  const { clock, sleeper, random, log, reach } = dependencies;
   switch (feedOf(settings)) {
     case 'op-store': {
       const { changes, notifies } = use.opLog;

@@ -12,7 +12,7 @@ import type { DynamodbLogOptions, DynamodbOptions, DynamoMetrics } from '@tidema
 import type { PostgresStores } from '@tidemark/op-store/postgres';
 import { dynamodbConfig } from '@tidemark/service-kit/settings';
 import { opLogFile } from './files.ts';
-import type { StoreParts } from './parts.ts';
+import type { StoreOptions } from './options.ts';
 import { type Pool, type PostgresConfig, postgresOptions } from './postgres.ts';
 import type { OpLogName } from './settings/adapters.ts';
 import { foldPostgres, type FoldStoreSettings } from './settings/fold-worker.ts';
@@ -54,7 +54,7 @@ interface LogConfig<ReadsOnly extends boolean, Dynamodb> {
   /** The setting that says where the file is. */
   readonly fileSetting: string;
   readonly postgres: PostgresConfig;
-  readonly dynamodb: Omit<Dynamodb, keyof StoreParts | 'metrics'>;
+  readonly dynamodb: Omit<Dynamodb, keyof StoreOptions | 'metrics'>;
 }
 
 export type WriterConfig = LogConfig<false, DynamodbOptions>;
@@ -106,16 +106,20 @@ export function readerConfig(
 /** Opens the op log. `metrics` is a function, so that the metrics of DynamoDB are only registered if it is selected. */
 export function openOpLog(
   config: WriterConfig,
-  parts: StoreParts,
+  dependencies: StoreOptions,
   metrics: () => DynamoMetrics,
 ): Promise<WritableOpLog>;
-export function openOpLog(config: ReaderConfig, parts: StoreParts, metrics: () => DynamoMetrics): Promise<OpLog>;
+export function openOpLog(
+  config: ReaderConfig,
+  dependencies: StoreOptions,
+  metrics: () => DynamoMetrics,
+): Promise<OpLog>;
 export async function openOpLog(
   config: WriterConfig | ReaderConfig,
-  parts: StoreParts,
+  dependencies: StoreOptions,
   metrics: () => DynamoMetrics,
 ): Promise<OpLog> {
-  const opened = await connectOpLog(config, parts, metrics);
+  const opened = await connectOpLog(config, dependencies, metrics);
   if (config.moves) return opened;
   try {
     assertServes(await opened.transfer.mark());
@@ -148,10 +152,10 @@ function nameMoves({ opStore, transfer }: OpLog, store: OpLogName): void {
 
 async function connectOpLog(
   config: WriterConfig | ReaderConfig,
-  parts: StoreParts,
+  dependencies: StoreOptions,
   metrics: () => DynamoMetrics,
 ): Promise<OpLog> {
-  const { clock, sleeper, random, log, reach } = parts;
+  const { clock, sleeper, random, log, reach } = dependencies;
   const { readsOnly } = config;
   switch (config.store) {
     case 'sqlite': {
@@ -163,13 +167,13 @@ async function connectOpLog(
     }
     case 'postgres': {
       const { connectPostgres } = await import('@tidemark/op-store/postgres');
-      const options = { ...postgresOptions(config.postgres, parts), readsOnly };
+      const options = { ...postgresOptions(config.postgres, dependencies), readsOnly };
       const stores = await reach('op_store', 'DATABASE_URL', () => connectPostgres(options));
       return { ...stores, changes: stores.opStore, notifies: true, isLocal: false } satisfies WritableOpLog;
     }
     case 'dynamodb': {
       const { connectDynamodb, connectDynamodbLog } = await import('@tidemark/op-store/dynamodb');
-      const given = { clock, sleeper, random, log, metrics: metrics(), isBulk: parts.isBulk };
+      const given = { clock, sleeper, random, log, metrics: metrics(), isBulk: dependencies.isBulk };
       const traits = { changes: null, notifies: false, isLocal: false };
       if (config.readsOnly) {
         const options = { ...config.dynamodb, ...given };
@@ -184,7 +188,7 @@ async function connectOpLog(
 }
 
 /** Whether the database has the tables of a log. Unlike `openOpLog` it creates none. */
-export async function hasPostgresLog(config: PostgresConfig, parts: StoreParts): Promise<boolean> {
+export async function hasPostgresLog(config: PostgresConfig, dependencies: StoreOptions): Promise<boolean> {
   const { inspectPostgres } = await import('@tidemark/op-store/postgres/inspect');
-  return (await inspectPostgres(postgresOptions(config, parts), ['stream_ops'])).tables > 0;
+  return (await inspectPostgres(postgresOptions(config, dependencies), ['stream_ops'])).tables > 0;
 }

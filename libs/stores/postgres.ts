@@ -1,6 +1,6 @@
 import { Fault } from '@tidemark/kernel';
 import type { PostgresOptions } from '@tidemark/op-store/postgres';
-import type { StoreParts } from './parts.ts';
+import type { StoreOptions } from './options.ts';
 
 /** Open connections to Postgres, which the stores of one process may share. */
 export type Pool = PostgresOptions['pool'];
@@ -22,7 +22,7 @@ export interface PostgresConfig {
 /** The options of every adapter on Postgres. Throws `misconfigured` if no database is set. */
 export function postgresOptions(
   config: PostgresConfig,
-  { clock, sleeper, random, log, needsPrimary, checkServer, warn = (message) => log.warn(message) }: StoreParts,
+  { clock, sleeper, random, log, needsPrimary, checkServer, warn = (message) => log.warn(message) }: StoreOptions,
 ): PostgresOptions & PostgresConfig {
   const { url, poolMaxSetting, busyTimeoutMs } = config;
   if (url === undefined) throw new Fault('misconfigured', 'DATABASE_URL is not set');

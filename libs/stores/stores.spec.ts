@@ -12,7 +12,7 @@ import { openDeduplicator } from './dedupe.ts';
 import { openFeed } from './feed.ts';
 import { dedupeFolder, opLogFile, queueFile, viewsFile } from './files.ts';
 import { type OpLog, openOpLog, readerConfig, writerConfig } from './op-log.ts';
-import { type StoreParts, withoutWaiting } from './parts.ts';
+import { type StoreOptions, withoutWaiting } from './options.ts';
 import { postgresOptions } from './postgres.ts';
 import { foldStoreSettings, ingestStoreSettings, relayPostgres, relayStoreSettings } from './settings/index.ts';
 import { openViews } from './views.ts';
@@ -38,7 +38,7 @@ afterEach(async () => {
 });
 
 /** No test connects to a server: `reach` fails with the names that it was given. */
-const parts: StoreParts = {
+const parts: StoreOptions = {
   clock: time,
   sleeper: time,
   random: new SeededRandom(1),

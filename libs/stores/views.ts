@@ -1,7 +1,7 @@
 import { dynamodbConfig } from '@tidemark/service-kit/settings';
 import type { FieldIndex, Views } from '@tidemark/views';
 import { viewsFile } from './files.ts';
-import type { StoreParts } from './parts.ts';
+import type { StoreOptions } from './options.ts';
 import { postgresOptions } from './postgres.ts';
 import { foldPostgres, type FoldStoreSettings } from './settings/fold-worker.ts';
 
@@ -12,8 +12,12 @@ import { foldPostgres, type FoldStoreSettings } from './settings/fold-worker.ts'
 export type ViewsUse = { readonly indexes: readonly FieldIndex[] } | { readonly keepsIndexes: true };
 
 /** Opens the store of documents and watermarks that FOLD_VIEWS selects. */
-export async function openViews(settings: FoldStoreSettings, use: ViewsUse, parts: StoreParts): Promise<Views> {
-  const { sleeper, random, reach, isBulk } = parts;
+export async function openViews(
+  settings: FoldStoreSettings,
+  use: ViewsUse,
+  dependencies: StoreOptions,
+): Promise<Views> {
+  const { sleeper, random, reach, isBulk } = dependencies;
   const documentBytesMax = settings.FOLD_DOCUMENT_BYTES;
   switch (settings.FOLD_VIEWS) {
     case 'sqlite': {
@@ -22,7 +26,7 @@ export async function openViews(settings: FoldStoreSettings, use: ViewsUse, part
     }
     case 'postgres': {
       const { connectPostgresViews } = await import('@tidemark/views/postgres');
-      const options = { ...use, documentBytesMax, ...postgresOptions(foldPostgres(settings), parts) };
+      const options = { ...use, documentBytesMax, ...postgresOptions(foldPostgres(settings), dependencies) };
       return reach('views', 'DATABASE_URL', () => connectPostgresViews(options));
     }
     case 'dynamodb': {

@@ -1,5 +1,5 @@
 import type { BacklogWatch } from '../port.ts';
-import type { ConsumerParts } from './consume.ts';
+import type { EmbeddedConsumerOptions } from './consume.ts';
 
 /** A wait ends by a change of the file long before this. */
 const WAIT_MS_MAX = 60_000;
@@ -8,7 +8,7 @@ const WAIT_MS_MAX = 60_000;
 export function watchBacklog(
   consumer: string,
   onMessage: (queueName: string) => void,
-  { file, deliveries, changes }: Pick<ConsumerParts, 'file' | 'deliveries' | 'changes'>,
+  { file, deliveries, changes }: Pick<EmbeddedConsumerOptions, 'file' | 'deliveries' | 'changes'>,
 ): BacklogWatch {
   const closed = new AbortController();
   const waiting = (): string[] => file.read(() => deliveries.waiting(consumer));

@@ -57,7 +57,7 @@ export class QueueNews {
   }
 }
 
-export interface BacklogParts {
+export interface BacklogOptions {
   readonly session: NatsSession;
   readonly queues: Queues;
   readonly news: QueueNews;
@@ -85,13 +85,13 @@ interface Watched {
  */
 export class JetStreamBacklog implements BacklogWatch {
   readonly close: () => void;
-  readonly #parts: BacklogParts;
+  readonly #options: BacklogOptions;
   readonly #watched = new Map<string, Watched>();
   readonly #checks = new Semaphore(CHECKS_AT_ONCE);
 
-  constructor(onMessage: (queueName: string) => void, parts: BacklogParts) {
-    this.#parts = parts;
-    this.close = parts.news.listen((queueName) => {
+  constructor(onMessage: (queueName: string) => void, options: BacklogOptions) {
+    this.#options = options;
+    this.close = options.news.listen((queueName) => {
       const queue = this.#watched.get(queueName);
       if (queue !== undefined) this.#noteNews(queue);
       onMessage(queueName);
@@ -99,8 +99,8 @@ export class JetStreamBacklog implements BacklogWatch {
   }
 
   async waiting(): Promise<readonly string[]> {
-    const { clock, sleeper } = this.#parts.session;
-    const all = this.#watch(await this.#parts.queues.list());
+    const { clock, sleeper } = this.#options.session;
+    const all = this.#watch(await this.#options.queues.list());
     const quiet = all.filter(({ newsAtMs, isChecking }) => !isChecking && clock.monotonic() >= newsAtMs + NEWS_MS);
     const idle = quiet.filter(({ isBehind }) => isBehind === false).sort((a, b) => a.checkedAtMs - b.checkedAtMs);
     const due = [
@@ -121,7 +121,7 @@ export class JetStreamBacklog implements BacklogWatch {
     for (const queueName of queueNames) {
       if (this.#watched.has(queueName)) continue;
       const unchecked = { last: null, isBehind: null, newsAtMs: -Infinity, checkedAtMs: 0, isChecking: false };
-      this.#watched.set(queueName, { queueName, durable: this.#parts.durableOf(queueName), ...unchecked });
+      this.#watched.set(queueName, { queueName, durable: this.#options.durableOf(queueName), ...unchecked });
     }
     return [...this.#watched.values()];
   }
@@ -138,12 +138,12 @@ export class JetStreamBacklog implements BacklogWatch {
     } catch {
       queue.isBehind = true;
     }
-    queue.checkedAtMs = this.#parts.session.clock.monotonic();
+    queue.checkedAtMs = this.#options.session.clock.monotonic();
     queue.isChecking = false;
   }
 
   #noteNews(queue: Watched): void {
     queue.isBehind = true;
-    queue.newsAtMs = this.#parts.session.clock.monotonic();
+    queue.newsAtMs = this.#options.session.clock.monotonic();
   }
 }

@@ -24,7 +24,7 @@ const LATE_TRIES_MAX = 3;
 /** How long a consumer may take to learn of a stored message. */
 const LAG_MS_MAX = 64;
 
-export interface ConsumerParts {
+export interface JetStreamConsumerOptions {
   readonly trimmer: Trimmer;
   readonly deadLetters: DeadLetters;
   readonly onClose: () => void;
@@ -41,7 +41,7 @@ export class JetStreamConsumer implements QueueConsumer {
   readonly #closed = new AbortController();
   #loggedRefusal = '';
 
-  constructor(durable: Durable, session: NatsSession, { trimmer, deadLetters, onClose }: ConsumerParts) {
+  constructor(durable: Durable, session: NatsSession, { trimmer, deadLetters, onClose }: JetStreamConsumerOptions) {
     this.#durable = durable;
     this.#session = session;
     this.#trimmer = trimmer;

@@ -74,8 +74,8 @@ export async function connectJetStreamBroker(options: JetStreamBrokerOptions): P
   const { clock, sleeper, random, log, replicas, manageStreams: managed = true } = options;
   const { duplicateWindowMs = DUPLICATE_WINDOW_MS, timeoutMs = TIMEOUT_MS } = options;
   const names = new NatsNames(options.prefix ?? PREFIX_DEFAULT);
-  const linkParts = { clock, sleeper, log, requestPatienceMs: 2 * timeoutMs };
-  const link = await Link.open(connectionOptions(options, names.prefix, random), linkParts);
+  const linkOptions = { clock, sleeper, log, requestPatienceMs: 2 * timeoutMs };
+  const link = await Link.open(connectionOptions(options, names.prefix, random), linkOptions);
   try {
     checkVersion(link.connection.info?.version ?? '');
     const session: NatsSession = {

@@ -5,7 +5,7 @@ import type { Notifications } from './notify.ts';
 import { countOf, runsIn } from './places.ts';
 import { WAITING } from './statements.ts';
 
-export interface BacklogParts {
+export interface BacklogOptions {
   readonly connection: PostgresConnection;
   readonly notifications: Notifications;
   readonly clock: Clock;
@@ -34,37 +34,37 @@ export async function countPending(connection: PostgresConnection, consumer: str
 export class PostgresBacklog implements BacklogWatch {
   readonly #consumer: Buffer;
   readonly #onMessage: (queueName: string) => void;
-  readonly #parts: BacklogParts;
+  readonly #options: BacklogOptions;
   readonly #closed = new AbortController();
   readonly #ended: AbortSignal;
   /** The name of each queue, by the queue's id. */
   readonly #queueNames = new Map<number, string>();
   readonly #asked = new Set<number>();
 
-  constructor(consumer: string, onMessage: (queueName: string) => void, parts: BacklogParts) {
+  constructor(consumer: string, onMessage: (queueName: string) => void, options: BacklogOptions) {
     this.#consumer = Buffer.from(consumer);
-    this.#parts = parts;
-    this.#ended = AbortSignal.any([this.#closed.signal, parts.stopping]);
+    this.#options = options;
+    this.#ended = AbortSignal.any([this.#closed.signal, options.stopping]);
     this.#onMessage = (queueName) => {
       if (!this.#ended.aborted) onMessage(queueName);
     };
-    parts.notifications.watchers.add(this.#hear);
+    options.notifications.watchers.add(this.#hear);
     void this.#lookWhileUnheard();
   }
 
   async waiting(): Promise<readonly string[]> {
     // This has an effect only the first time, and after a failed attempt.
-    void this.#parts.notifications.listen().catch(() => {});
-    const rows = await this.#parts.connection.read<WaitingRow>({ text: WAITING, values: [this.#consumer] });
+    void this.#options.notifications.listen().catch(() => {});
+    const rows = await this.#options.connection.read<WaitingRow>({ text: WAITING, values: [this.#consumer] });
     // A consumer that has drained its queue waits for a notification, which may have been lost.
     for (const [, queueId, undelivered] of rows)
-      if (undelivered > 0n) this.#parts.notifications.changesOf(queueId).wakeAll();
+      if (undelivered > 0n) this.#options.notifications.changesOf(queueId).wakeAll();
     return rows.map(([queueName]) => queueName.toString());
   }
 
   close(): void {
     this.#closed.abort();
-    this.#parts.notifications.watchers.delete(this.#hear);
+    this.#options.notifications.watchers.delete(this.#hear);
   }
 
   readonly #hear = (queueId: number): void => {
@@ -76,7 +76,7 @@ export class PostgresBacklog implements BacklogWatch {
   async #hearOfNew(queueId: number): Promise<void> {
     this.#asked.add(queueId);
     const statement = { text: 'SELECT tenant FROM queue_queues WHERE id = $1', values: [queueId] };
-    const [row] = await this.#parts.connection.read<[Buffer]>(statement).catch(() => []);
+    const [row] = await this.#options.connection.read<[Buffer]>(statement).catch(() => []);
     this.#asked.delete(queueId);
     if (row === undefined) return;
     this.#queueNames.set(queueId, row[0].toString());
@@ -85,7 +85,7 @@ export class PostgresBacklog implements BacklogWatch {
 
   /** Its faults are left to the caller's own `waiting`. */
   async #lookWhileUnheard(): Promise<void> {
-    const { notifications, clock, sleeper } = this.#parts;
+    const { notifications, clock, sleeper } = this.#options;
     while (!this.#ended.aborted) {
       // The last look comes after listening has begun, so that no publish falls between the two.
       const isLast = notifications.isHearing;

@@ -6,7 +6,7 @@ import { type DeliveredRun, countOf, onClockOf, openOf, postpone, redeliver, run
 import type { ConsumerRow, PlaceRow, Queue } from './queues.ts';
 import { AGAIN, FRESH, MOVE, NEWEST, PARK, PLACE, ROW_OF, SEQS } from './statements.ts';
 
-export interface ConsumerParts {
+export interface PostgresConsumerOptions {
   readonly connection: PostgresConnection;
   readonly clock: Clock;
   readonly sleeper: Sleeper;
@@ -60,7 +60,7 @@ export class PostgresConsumer implements QueueConsumer {
   readonly #id: number;
   readonly #queue: Queue;
   readonly #ackWaitUs: bigint;
-  readonly #parts: ConsumerParts;
+  readonly #options: PostgresConsumerOptions;
   readonly #steps = new Semaphore(1);
   readonly #closed = new AbortController();
   #place: Place | undefined;
@@ -74,18 +74,18 @@ export class PostgresConsumer implements QueueConsumer {
   /** The longest that this consumer has made a message wait. */
   #waitUsMax: bigint;
 
-  constructor([id, ...place]: ConsumerRow, queue: Queue, ackWaitMs: number, parts: ConsumerParts) {
+  constructor([id, ...place]: ConsumerRow, queue: Queue, ackWaitMs: number, options: PostgresConsumerOptions) {
     this.#id = id;
     this.#queue = queue;
     this.#ackWaitUs = microseconds(ackWaitMs);
     this.#waitUsMax = this.#ackWaitUs;
-    this.#parts = parts;
+    this.#options = options;
     if (place[0] !== null) this.#recordPlace(place);
   }
 
   async fetch(max: number, waitMs: number, signal?: AbortSignal): Promise<readonly Delivery[]> {
     if (this.#closed.signal.aborted) throw new Fault('unavailable', 'the consumer is closed');
-    const { clock, sleeper, changes, lookEveryMs } = this.#parts;
+    const { clock, sleeper, changes, lookEveryMs } = this.#options;
     const endsAtMs = clock.monotonic() + waitMs;
     const stop = signal ? AbortSignal.any([signal, this.#closed.signal]) : this.#closed.signal;
     while (!stop.aborted) {
@@ -119,7 +119,7 @@ export class PostgresConsumer implements QueueConsumer {
       const dueUs = this.#nowUs() + microseconds(delayMs);
       return { through, runs: postpone(runs, places, dueUs), settled: 0, bytes: 0n };
     });
-    this.#parts.onReturned();
+    this.#options.onReturned();
   }
 
   async deadLetter(delivery: Delivery, reason: string): Promise<void> {
@@ -128,7 +128,7 @@ export class PostgresConsumer implements QueueConsumer {
     const bytes = budgetBytes(topic.table, idempotencyKey, body, reason);
     const message = encodeMessages([{ table: topic.table, key: idempotencyKey, body }]);
     const values = [this.#queue.id, seq, bytes, message, Buffer.from(reason)];
-    await this.#parts.connection.write([{ text: PARK, values }]);
+    await this.#options.connection.write([{ text: PARK, values }]);
   }
 
   async inFlight(): Promise<number> {
@@ -138,7 +138,7 @@ export class PostgresConsumer implements QueueConsumer {
 
   async pending(): Promise<bigint> {
     const { through, runs } = await this.#steps.run(() => this.#look());
-    const [row] = await this.#parts.connection.read<[bigint]>({ text: NEWEST, values: [this.#queue.id] });
+    const [row] = await this.#options.connection.read<[bigint]>({ text: NEWEST, values: [this.#queue.id] });
     const last = row === undefined ? through : row[0] - 1n;
     return last - through + countOf(runs);
   }
@@ -149,7 +149,7 @@ export class PostgresConsumer implements QueueConsumer {
 
   /** For how long a fetch would find nothing, as far as this process knows. Not positive if it may find something. */
   #drainedForMs(): number {
-    const { changes, clock } = this.#parts;
+    const { changes, clock } = this.#options;
     if (this.#drained?.wakes !== changes.wakes) return 0;
     return Math.min(this.#drained.untilMs - clock.monotonic(), this.#dueInMs());
   }
@@ -170,12 +170,12 @@ export class PostgresConsumer implements QueueConsumer {
   /** Null if the consumer has moved meanwhile. */
   async #fresh({ version, through, runs }: Place, max: number): Promise<Delivery[] | null> {
     type Fresh = [...Row, version: bigint | null, through: bigint, dueUs: bigint, isAll: boolean];
-    const { changes, clock, lookEveryMs } = this.#parts;
+    const { changes, clock, lookEveryMs } = this.#options;
     const drained = { wakes: changes.wakes, untilMs: clock.monotonic() + lookEveryMs() };
     const most = Math.min(max, IN_FLIGHT_MAX - Number(countOf(runs)));
     const values = [this.#queue.id, through, most, this.#id, version, openOf(runs), this.#ackWaitUs];
     const statement = { text: FRESH, values, keepsPlan: true };
-    const [rows = []] = most > 0 ? await this.#parts.connection.write<Fresh>([statement], { sync: 'never' }) : [];
+    const [rows = []] = most > 0 ? await this.#options.connection.write<Fresh>([statement], { sync: 'never' }) : [];
     const [first] = rows;
     if (first === undefined) {
       // Others may have taken what is new: then their place is the newer one.
@@ -197,7 +197,7 @@ export class PostgresConsumer implements QueueConsumer {
   /** Messages of runs that are due. Rows that are gone, as after a failover, count as settled. */
   async #again(place: Place, given: readonly DeliveredRun[], nowUs: bigint): Promise<Delivery[] | null> {
     const values = [this.#queue.id, given.map(({ first }) => first), given.map(({ last }) => last)];
-    const rows = await this.#parts.connection.read<Row>({ text: AGAIN, values });
+    const rows = await this.#options.connection.read<Row>({ text: AGAIN, values });
     const found = this.#deliveriesOf(given, rows);
     const isThere = new Set(found.map((one) => one[AT]!.place));
     // What comes after the last row was left out for its size.
@@ -244,7 +244,7 @@ export class PostgresConsumer implements QueueConsumer {
   async #move({ version }: Place, sync: 'commit' | 'never', change: Change): Promise<boolean> {
     const { through, runs, settled, bytes } = change;
     const values = [this.#id, version, settled, bytes, openOf(runs), through];
-    const [rows = []] = await this.#parts.connection.write<[bigint]>([{ text: MOVE, values, keepsPlan: true }], {
+    const [rows = []] = await this.#options.connection.write<[bigint]>([{ text: MOVE, values, keepsPlan: true }], {
       sync,
     });
     const next = rows[0]?.[0];
@@ -259,13 +259,13 @@ export class PostgresConsumer implements QueueConsumer {
   }
 
   async #look(): Promise<Place> {
-    const [row] = await this.#parts.connection.read<PlaceRow>({ text: PLACE, values: [this.#id], keepsPlan: true });
+    const [row] = await this.#options.connection.read<PlaceRow>({ text: PLACE, values: [this.#id], keepsPlan: true });
     if (row === undefined) throw new Fault('corrupt', `${this.#queue.name} has lost a consumer`);
     return this.#recordPlace(row);
   }
 
   #recordPlace([version, through, open, nowUs]: PlaceRow): Place {
-    this.#aheadUs = nowUs - microseconds(this.#parts.clock.monotonic());
+    this.#aheadUs = nowUs - microseconds(this.#options.clock.monotonic());
     if (version !== this.#history.version) this.#history = { id: Symbol('history'), version };
     return (this.#place = { version, through, runs: onClockOf(runsIn(open), version, nowUs, this.#waitUsMax) });
   }
@@ -277,7 +277,7 @@ export class PostgresConsumer implements QueueConsumer {
   }
 
   #nowUs(): bigint {
-    return this.#aheadUs + microseconds(this.#parts.clock.monotonic());
+    return this.#aheadUs + microseconds(this.#options.clock.monotonic());
   }
 
   #dueInMs(): number {
@@ -294,7 +294,7 @@ export class PostgresConsumer implements QueueConsumer {
     );
     const values = [this.#queue.id, [...new Set(doubtful)]];
     const rows =
-      doubtful.length === 0 ? [] : await this.#parts.connection.read<[bigint, bigint]>({ text: SEQS, values });
+      doubtful.length === 0 ? [] : await this.#options.connection.read<[bigint, bigint]>({ text: SEQS, values });
     const seqs = new Map(rows);
     return Promise.all(
       deliveries.map(async ({ seq, [AT]: at }) => {
@@ -307,7 +307,7 @@ export class PostgresConsumer implements QueueConsumer {
 
   /** Finds the place of a delivery that the caller has constructed itself. */
   async #find(seq: bigint): Promise<bigint> {
-    const [row] = await this.#parts.connection.read<Row>({ text: ROW_OF, values: [this.#queue.id, seq] });
+    const [row] = await this.#options.connection.read<Row>({ text: ROW_OF, values: [this.#queue.id, seq] });
     return row === undefined ? -1n : row[0] + seq - row[1];
   }
 

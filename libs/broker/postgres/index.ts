@@ -209,15 +209,15 @@ class PostgresBroker implements PostgresQueues {
     const changes = this.#notifications.changesOf(queue.id);
     const lookEveryMs = (): number => (this.#notifications.isHearing ? LOOK_MS.woken : LOOK_MS.unheard);
     const onReturned = (): void => this.#notifications.changed(queue.id);
-    const parts = { connection: this.#connection, clock, sleeper, changes, lookEveryMs, onReturned };
-    return new PostgresConsumer(joined, queue, ackWaitMs, parts);
+    const options = { connection: this.#connection, clock, sleeper, changes, lookEveryMs, onReturned };
+    return new PostgresConsumer(joined, queue, ackWaitMs, options);
   }
 
   watchBacklog({ name }: ConsumerOptions, onMessage: (queueName: string) => void): BacklogWatch {
     this.#tendsQueues = true;
     const { clock, sleeper } = this.#options;
-    const parts = { connection: this.#connection, notifications: this.#notifications, clock, sleeper };
-    return new PostgresBacklog(name, onMessage, { ...parts, stopping: this.#stopping.signal });
+    const options = { connection: this.#connection, notifications: this.#notifications, clock, sleeper };
+    return new PostgresBacklog(name, onMessage, { ...options, stopping: this.#stopping.signal });
   }
 
   pendingInAll({ name }: ConsumerOptions): Promise<bigint> {
@@ -316,10 +316,10 @@ class PostgresBroker implements PostgresQueues {
     if (queue === undefined) return undefined;
     this.#queues.set(queueName, queue);
     const { clock, sleeper, random } = this.#options;
-    const parts = { connection: this.#connection, clock, duplicateWindowMs: this.duplicateWindowMs };
+    const options = { connection: this.#connection, clock, duplicateWindowMs: this.duplicateWindowMs };
     const notify = (): void => this.#notifications.changed(queue.id);
     const notifier = new PacedNotifier(notify, clock, sleeper, this.#stopping.signal);
-    const tail = new QueueTail(queue.id, { ...parts, onStored: (messages) => notifier.published(messages) });
+    const tail = new QueueTail(queue.id, { ...options, onStored: (messages) => notifier.published(messages) });
     return new Publisher(tail, { sleeper, random });
   }
 

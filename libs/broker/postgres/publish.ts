@@ -13,7 +13,7 @@ import {
 } from './queue-tail.ts';
 import { PUBLISH } from './statements.ts';
 
-export interface PublisherParts {
+export interface PublisherOptions {
   readonly sleeper: Sleeper;
   readonly random: Random;
 }
@@ -34,13 +34,13 @@ const WRITE: RowWrite = { statements: PUBLISH, values: [], options: { sync: 'aft
  */
 export class Publisher {
   readonly tail: QueueTail;
-  readonly #parts: PublisherParts;
+  readonly #options: PublisherOptions;
   #waiting: Waiting[] = [];
   #running: Promise<void> | undefined;
 
-  constructor(tail: QueueTail, parts: PublisherParts) {
+  constructor(tail: QueueTail, options: PublisherOptions) {
     this.tail = tail;
-    this.#parts = parts;
+    this.#options = options;
   }
 
   publish(message: Message): Promise<PublishOutcome> {
@@ -79,7 +79,7 @@ export class Publisher {
 
   /** Tries until every message has its outcome. */
   async #publish(batch: readonly Waiting[]): Promise<void> {
-    const { sleeper, random } = this.#parts;
+    const { sleeper, random } = this.#options;
     let left = batch;
     for (let failures = 0; left.length > 0;) {
       try {

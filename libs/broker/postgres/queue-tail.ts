@@ -11,7 +11,7 @@ import { KeyWindow } from './key-window.ts';
 import { type Message, encodeMessages, keyBytes } from './messages.ts';
 import { BUDGET, KEYS, LOCK, NEWEST, type PublishStatements, STAGE } from './statements.ts';
 
-export interface TailParts {
+export interface QueueTailOptions {
   readonly connection: PostgresConnection;
   readonly clock: Clock;
   readonly duplicateWindowMs: number;
@@ -82,7 +82,7 @@ const STAGED_BYTES_MIN = 8192;
  */
 export class QueueTail {
   readonly #queueId: number;
-  readonly #parts: TailParts;
+  readonly #options: QueueTailOptions;
   readonly #keys: KeyWindow;
   #lastTurn: Promise<unknown> = Promise.resolve();
   /** When the running turn has to end. */
@@ -94,10 +94,10 @@ export class QueueTail {
   #aheadUs = 0n;
   #lockUntilMs = 0;
 
-  constructor(queueId: number, parts: TailParts) {
+  constructor(queueId: number, options: QueueTailOptions) {
     this.#queueId = queueId;
-    this.#parts = parts;
-    this.#keys = new KeyWindow(parts.duplicateWindowMs);
+    this.#options = options;
+    this.#keys = new KeyWindow(options.duplicateWindowMs);
   }
 
   /**
@@ -106,7 +106,7 @@ export class QueueTail {
    */
   inTurn(work: () => Promise<void>): Promise<void> {
     const done = this.#lastTurn.then(() => {
-      this.#untilMs = this.#parts.clock.monotonic() + PUBLISH_MS_MAX;
+      this.#untilMs = this.#options.clock.monotonic() + PUBLISH_MS_MAX;
       return work();
     });
     this.#lastTurn = done.catch(() => {});
@@ -115,7 +115,7 @@ export class QueueTail {
 
   /** The time that is left of the turn, or 1 when it is over. */
   get leftMs(): number {
-    return Math.max(1, this.#untilMs - this.#parts.clock.monotonic());
+    return Math.max(1, this.#untilMs - this.#options.clock.monotonic());
   }
 
   /**
@@ -147,7 +147,7 @@ export class QueueTail {
     if (nth !== null && seq !== null) {
       const keys = entries.map(({ key }) => key);
       this.#learn(nth, seq, keys);
-      this.#parts.onStored(entries.length);
+      this.#options.onStored(entries.length);
       return { kind: 'stored', seq };
     }
     if (knownIds) return { kind: 'known_ids', keys: uuidsIn(knownIds) as Buffer[] };
@@ -175,7 +175,7 @@ export class QueueTail {
 
   /** The next rows wait in line with those of other processes. */
   expectOthers(): void {
-    this.#lockUntilMs = this.#parts.clock.monotonic() + LOCK_FOR_MS;
+    this.#lockUntilMs = this.#options.clock.monotonic() + LOCK_FOR_MS;
   }
 
   async #send(
@@ -188,7 +188,7 @@ export class QueueTail {
     const own = [this.#queueId, keys, entries.length, bytesOf(entries), known.nth, known.seq, this.#settledBytes];
     const values = [...own, ...write.values];
     const lock: Statement = { text: LOCK, values: [this.#queueId] };
-    const isLocking = this.#parts.clock.monotonic() < this.#lockUntilMs;
+    const isLocking = this.#options.clock.monotonic() < this.#lockUntilMs;
     let statements: Statement[] = [{ ...write.statements.direct, values: [...values, messages] }];
     if (isLocking) {
       const isStaged = messages.length > STAGED_BYTES_MIN;
@@ -196,7 +196,7 @@ export class QueueTail {
       statements = isStaged ? staged : [lock, ...statements];
     }
     const options = { ...write.options, answerMsMax: this.leftMs };
-    const answers = await this.#parts.connection.write<PublishRow>(statements, options);
+    const answers = await this.#options.connection.write<PublishRow>(statements, options);
     return answers.at(-1) ?? [];
   }
 
@@ -216,7 +216,7 @@ export class QueueTail {
     this.#keys.clear();
     const [newest] = await this.#read<[bigint, bigint]>(NEWEST, this.#queueId);
     this.#known = { nth: newest?.[0] ?? 0n, seq: newest?.[1] ?? 0n };
-    const windowUs = Math.ceil(this.#parts.duplicateWindowMs * 1000);
+    const windowUs = Math.ceil(this.#options.duplicateWindowMs * 1000);
     for (let from = 0n; ; from = this.#known.nth) {
       const rows = await this.#read<[bigint, bigint, bigint, Buffer]>(KEYS, this.#queueId, from, windowUs);
       for (const [nth, seq, , keys] of rows) this.#learn(nth, seq, uuidsIn(keys));
@@ -225,10 +225,10 @@ export class QueueTail {
   }
 
   #read<Row extends unknown[]>(text: string, ...values: unknown[]): Promise<Row[]> {
-    return this.#parts.connection.read({ text, values }, PUBLISH_MS_MAX, this.leftMs);
+    return this.#options.connection.read({ text, values }, PUBLISH_MS_MAX, this.leftMs);
   }
 
   #monotonicUs(): bigint {
-    return BigInt(Math.floor(this.#parts.clock.monotonic() * 1000));
+    return BigInt(Math.floor(this.#options.clock.monotonic() * 1000));
   }
 }

@@ -3,14 +3,14 @@ import { asFault, backoffMs, type Clock, Fault, type Random, type Semaphore, typ
 import { type DynamodbDedupeMetrics, isThrottled, isTimedOut, type TableCalls, throwJoined } from './calls.ts';
 import { claimItem, type Item, PENDING, secondsDown, tokenValue } from './table.ts';
 
-export interface ReleaseParts {
+export interface ReleaseOptions {
   readonly calls: TableCalls;
   readonly clock: Clock;
   /** The slots for commits and releases, which never wait behind the puts of reserves. */
   readonly settleSlots: Semaphore;
 }
 
-export interface CommitParts extends ReleaseParts {
+export interface CommitOptions extends ReleaseOptions {
   readonly sleeper: Sleeper;
   readonly random: Random;
   readonly metrics: DynamodbDedupeMetrics;
@@ -28,18 +28,22 @@ export const BACKOFF = { baseMs: 25, ceilingMs: 200 };
  * one failed: all events are published already. After a fault some of the items are written; repeating the same call
  * writes the rest. Attempts beyond the default are made only while the table throttles.
  */
-export async function commitAll(parts: CommitParts, items: readonly Item[], attemptsMax = ATTEMPTS_MAX): Promise<void> {
+export async function commitAll(
+  options: CommitOptions,
+  items: readonly Item[],
+  attemptsMax = ATTEMPTS_MAX,
+): Promise<void> {
   const faults: Fault[] = [];
   const commits = chunksOf(items).map((chunk) =>
-    commitChunk(parts, chunk, attemptsMax).catch((thrown: unknown) => void faults.push(asFault(thrown))),
+    commitChunk(options, chunk, attemptsMax).catch((thrown: unknown) => void faults.push(asFault(thrown))),
   );
   await Promise.all(commits);
   throwJoined(faults);
 }
 
 /** Repeats until nothing is left. After a passing error the whole rest is sent again. */
-async function commitChunk(parts: CommitParts, chunk: readonly Item[], attemptsMax: number): Promise<void> {
-  const { calls, settleSlots, sleeper, random } = parts;
+async function commitChunk(options: CommitOptions, chunk: readonly Item[], attemptsMax: number): Promise<void> {
+  const { calls, settleSlots, sleeper, random } = options;
   let left = chunk;
   let cause: unknown;
   let attempt = 0;
@@ -48,7 +52,7 @@ async function commitChunk(parts: CommitParts, chunk: readonly Item[], attemptsM
   for (; attempt < attemptsMax && failures < ATTEMPTS_MAX && timeouts < TIMEOUTS_MAX; attempt++) {
     if (attempt > 0) await sleeper.sleep(backoffMs(attempt - 1, BACKOFF, random));
     try {
-      left = await settleSlots.run(() => writeBatch(parts, left));
+      left = await settleSlots.run(() => writeBatch(options, left));
       cause = undefined;
     } catch (thrown) {
       if (asFault(thrown).code !== 'unavailable') throw thrown;
@@ -63,7 +67,7 @@ async function commitChunk(parts: CommitParts, chunk: readonly Item[], attemptsM
 }
 
 /** Returns the unprocessed items. */
-async function writeBatch({ calls, metrics }: CommitParts, items: readonly Item[]): Promise<readonly Item[]> {
+async function writeBatch({ calls, metrics }: CommitOptions, items: readonly Item[]): Promise<readonly Item[]> {
   const RequestItems = { [calls.table]: items.map((Item) => ({ PutRequest: { Item } })) };
   const answer = await calls.send('batch_write_item', new BatchWriteItemCommand({ RequestItems }), 'unknown');
   const unprocessed = answer.kind === 'done' ? (answer.output.UnprocessedItems?.[calls.table] ?? []) : [];
@@ -85,7 +89,10 @@ export interface HeldKey {
 }
 
 /** Releases each key that is still owned and pending. Every one is attempted, even after another one failed. */
-export async function releaseAll({ calls, clock, settleSlots }: ReleaseParts, all: readonly HeldKey[]): Promise<void> {
+export async function releaseAll(
+  { calls, clock, settleSlots }: ReleaseOptions,
+  all: readonly HeldKey[],
+): Promise<void> {
   const faults: Fault[] = [];
   const releases = all.map((held) =>
     settleSlots.run(() => releaseOne(calls, clock, held)).catch((thrown: unknown) => void faults.push(asFault(thrown))),

@@ -10,7 +10,7 @@ import { asFault, backoffMs, Fault, type Logger } from '@tidemark/kernel';
 import { gravestOf, type TableCalls } from './calls.ts';
 import { dedupeTableDefinition, TTL_ATTRIBUTE } from './table.ts';
 
-export interface ProbeParts extends ProbeWaits {
+export interface ProbeOptions extends ProbeWaits {
   /** Makes the probe's own calls. */
   readonly calls: TableCalls;
   readonly log: Pick<Logger, 'info' | 'warn'>;
@@ -25,22 +25,22 @@ const BACKOFF = { baseMs: 1000, ceilingMs: 29_000 };
  * the last probe.
  */
 export class TableProbe {
-  readonly #parts: ProbeParts;
+  readonly #options: ProbeOptions;
   readonly #stopping = new AbortController();
   #fault: Fault | undefined;
   #running: Promise<void> = Promise.resolve();
 
-  private constructor(parts: ProbeParts) {
-    this.#parts = parts;
+  private constructor(options: ProbeOptions) {
+    this.#options = options;
   }
 
   /** Rejects when the table cannot be used, and a retry would not help. */
-  static async start(parts: ProbeParts): Promise<TableProbe> {
-    const probe = new TableProbe(parts);
+  static async start(options: ProbeOptions): Promise<TableProbe> {
+    const probe = new TableProbe(options);
     await probe.#probe();
     if (probe.#fault === undefined) return probe;
     if (probe.#fault.code !== 'unavailable') throw probe.#fault;
-    parts.log.warn({ reason: probe.#fault.message }, 'the dedupe table cannot be used yet, and will be retried');
+    options.log.warn({ reason: probe.#fault.message }, 'the dedupe table cannot be used yet, and will be retried');
     probe.#running = probe.#repeat();
     return probe;
   }
@@ -55,7 +55,7 @@ export class TableProbe {
   }
 
   async #repeat(): Promise<void> {
-    const { sleeper, random, log } = this.#parts;
+    const { sleeper, random, log } = this.#options;
     const { signal } = this.#stopping;
     for (let attempt = 0; this.#fault; attempt++) {
       await sleeper.sleep(WAIT_MS_MIN + backoffMs(attempt, BACKOFF, random), signal);
@@ -66,7 +66,7 @@ export class TableProbe {
   }
 
   async #probe(): Promise<void> {
-    const { calls, log, credentialsSource } = this.#parts;
+    const { calls, log, credentialsSource } = this.#options;
     this.#fault = await probeTable(calls, log).then(
       () => undefined,
       (thrown: unknown) => {

@@ -3,7 +3,7 @@ import { asFault, type Clock, Fault, type Random, type Semaphore } from '@tidema
 import { type Claim, duplicateOf, occurrenceAt, type StoredId } from '../index.ts';
 import type { ReserveTerms } from '../port.ts';
 import { gravestOf } from './calls.ts';
-import { type HeldKey, releaseAll, type ReleaseParts } from './commit.ts';
+import { type HeldKey, releaseAll, type ReleaseOptions } from './commit.ts';
 import {
   claimItem,
   COMMITTED,
@@ -16,7 +16,7 @@ import {
   statusOf,
 } from './table.ts';
 
-export interface ReserveParts extends ReleaseParts {
+export interface ReserveOptions extends ReleaseOptions {
   readonly breaker: ReserveBreaker;
   /** The slots that the puts of all reserves share. */
   readonly putSlots: Semaphore;
@@ -37,13 +37,13 @@ const TOKEN_BYTES = 16;
  * never affects another caller's claim. A claim that cannot be released stays in flight until its lease ends.
  */
 export async function reserveDistinct(
-  parts: ReserveParts,
+  options: ReserveOptions,
   ids: readonly StoredId[],
   terms: ReserveTerms,
 ): Promise<readonly Claim[]> {
-  const { breaker } = parts;
+  const { breaker } = options;
   breaker.assertClosed();
-  const sent = await putAll(parts, ids, terms);
+  const sent = await putAll(options, ids, terms);
   const fault = gravestOf(sent.flatMap((one) => (one.kind === 'failed' ? [one.fault] : [])));
   const claims = sent.flatMap((one) => (one.kind === 'answered' ? [one.claim] : []));
   if (fault) breaker.failed(fault);
@@ -51,7 +51,7 @@ export async function reserveDistinct(
   if (claims.length === ids.length) return claims;
   const mayBeHeld = sent.filter((one) => one.kind === 'failed' || one.claim.status === 'claimed');
   await releaseAll(
-    parts,
+    options,
     mayBeHeld.map(({ held }) => held),
   ).catch(() => {});
   // Without a fault, the breaker opened while the puts were waiting.
@@ -59,15 +59,15 @@ export async function reserveDistinct(
 }
 
 /** Returns the results in the order of the ids, without the puts that were not sent. */
-async function putAll(parts: ReserveParts, ids: readonly StoredId[], terms: ReserveTerms): Promise<Sent[]> {
+async function putAll(options: ReserveOptions, ids: readonly StoredId[], terms: ReserveTerms): Promise<Sent[]> {
   let isOver = false;
   const put = async (id: StoredId): Promise<Sent | null> => {
-    if (isOver || parts.breaker.isOpen) return null;
-    const one = await putOne(parts, id, terms);
+    if (isOver || options.breaker.isOpen) return null;
+    const one = await putOne(options, id, terms);
     isOver ||= one.kind === 'failed';
     return one;
   };
-  const all = await Promise.all(ids.map((id) => parts.putSlots.run(() => put(id))));
+  const all = await Promise.all(ids.map((id) => options.putSlots.run(() => put(id))));
   return all.filter((one) => one !== null);
 }
 
@@ -75,11 +75,11 @@ async function putAll(parts: ReserveParts, ids: readonly StoredId[], terms: Rese
  * Claims the key if it is free. The holder of a lapsed claim may have published its event. So if the id can stand for
  * another event later, the first put does not replace a lapsed claim; a second one takes it over with its occurrence.
  */
-async function putOne(parts: ReserveParts, id: StoredId, { leaseMs, retentionMs }: ReserveTerms): Promise<Sent> {
-  const token = Buffer.from(parts.random.bytes(TOKEN_BYTES)).toString('hex');
-  const nowMs = parts.clock.now();
+async function putOne(options: ReserveOptions, id: StoredId, { leaseMs, retentionMs }: ReserveTerms): Promise<Sent> {
+  const token = Buffer.from(options.random.bytes(TOKEN_BYTES)).toString('hex');
+  const nowMs = options.clock.now();
   const put = (occurrence: number, condition: string, values: Item) =>
-    putClaim(parts, id, { stored: id.stored, token, occurrence }, nowMs + leaseMs, condition, values);
+    putClaim(options, id, { stored: id.stored, token, occurrence }, nowMs + leaseMs, condition, values);
   const now: Item = { ':now': { N: `${secondsDown(nowMs)}` } };
   const next = occurrenceAt(nowMs, retentionMs);
   if (next === 0) return put(0, 'attribute_not_exists(pk) OR ex <= :now', now);
@@ -92,7 +92,7 @@ async function putOne(parts: ReserveParts, id: StoredId, { leaseMs, retentionMs 
 }
 
 async function putClaim(
-  { calls }: ReserveParts,
+  { calls }: ReserveOptions,
   { key, stored }: StoredId,
   held: HeldKey,
   endMs: number,

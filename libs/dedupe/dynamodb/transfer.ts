@@ -4,7 +4,7 @@ import { assert } from '@tidemark/kernel';
 import { storedKeyOf } from '../index.ts';
 import { type KnownId, knownId, type ListedIds, parseStoredKey } from '../transfer.ts';
 import { isThrottled } from './calls.ts';
-import { BACKOFF, commitAll, type CommitParts } from './commit.ts';
+import { BACKOFF, commitAll, type CommitOptions } from './commit.ts';
 import { COMMITTED, committedItem, fingerprintIn, fingerprintValue, type Item, occurrenceIn } from './table.ts';
 
 /** No claim was made for an id that comes from another store. */
@@ -12,15 +12,15 @@ const NO_TOKEN = '00'.repeat(16);
 /** A move waits about a minute for a throttled call. */
 const ATTEMPTS_MAX = 500;
 
-export function dynamodbTransfer(parts: CommitParts): ListedIds {
+export function dynamodbTransfer(options: CommitOptions): ListedIds {
   return {
     kind: 'listed',
-    list: () => list(parts),
-    remember: (ids) => commitAll(parts, ids.map(itemOf), ATTEMPTS_MAX),
+    list: () => list(options),
+    remember: (ids) => commitAll(options, ids.map(itemOf), ATTEMPTS_MAX),
   };
 }
 
-async function* list({ calls, clock, sleeper, random }: CommitParts): AsyncGenerator<readonly (KnownId | null)[]> {
+async function* list({ calls, clock, sleeper, random }: CommitOptions): AsyncGenerator<readonly (KnownId | null)[]> {
   const rules = { sleeper, random, attemptsMax: ATTEMPTS_MAX, backoff: BACKOFF, isRetryable: isThrottled };
   const pages = paginate(async (from) => {
     const scan = new ScanCommand({ TableName: calls.table, ConsistentRead: true, ExclusiveStartKey: from });

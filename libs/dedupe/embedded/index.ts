@@ -13,7 +13,7 @@ import {
 import { checkFormat, expiresAtNs } from './format.ts';
 import { joinedPuts, LevelFolder } from './level-folder.ts';
 import { eventPut, putsOf } from './puts.ts';
-import { PendingClaims, type ReserveParts, reserveDistinct } from './reserve.ts';
+import { PendingClaims, type ReserveOptions, reserveDistinct } from './reserve.ts';
 import { StoredIds } from './stored-ids.ts';
 import { type SweepReport, Sweeper } from './sweep.ts';
 import { embeddedTransfer } from './transfer.ts';
@@ -53,19 +53,19 @@ export async function connectEmbeddedDeduplicator(options: EmbeddedDedupeOptions
 
 class EmbeddedDeduplicator implements MovableDeduplicator {
   readonly transfer: IdTransfer;
-  readonly #parts: ReserveParts;
+  readonly #options: ReserveOptions;
   readonly #sweeper: Sweeper;
   readonly #calls = new RunningCalls();
 
-  constructor(parts: ReserveParts, sweeper: Sweeper) {
-    this.transfer = embeddedTransfer(parts);
-    this.#parts = parts;
+  constructor(options: ReserveOptions, sweeper: Sweeper) {
+    this.transfer = embeddedTransfer(options);
+    this.#options = options;
     this.#sweeper = sweeper;
   }
 
   reserve(keys: readonly DedupeKey[], leaseMs: number, retentionMs = 0): Promise<readonly Claim[]> {
     const terms = { leaseMs: leaseOrDefault(leaseMs), retentionMs };
-    return this.#calls.run(() => resolveRepeats(keys, (ids) => reserveDistinct(this.#parts, ids, terms)));
+    return this.#calls.run(() => resolveRepeats(keys, (ids) => reserveDistinct(this.#options, ids, terms)));
   }
 
   /**
@@ -74,7 +74,7 @@ class EmbeddedDeduplicator implements MovableDeduplicator {
    */
   commit(claims: readonly Claim[], retentionMs: number): Promise<void> {
     return this.#calls.run(async () => {
-      const { writes, pending, clock } = this.#parts;
+      const { writes, pending, clock } = this.#options;
       const owned = claimedOf(claims).map(({ key, token }) => ({ key, stored: storedKeyOf(key), token }));
       if (owned.length === 0) return;
       const expiresNs = expiresAtNs(clock.now(), retentionMs);
@@ -87,18 +87,18 @@ class EmbeddedDeduplicator implements MovableDeduplicator {
 
   release(claims: readonly Claim[]): Promise<void> {
     return this.#calls.run(async () => {
-      for (const { key, token } of claimedOf(claims)) this.#parts.pending.drop(storedKeyOf(key), token);
+      for (const { key, token } of claimedOf(claims)) this.#options.pending.drop(storedKeyOf(key), token);
     });
   }
 
   ping(): Promise<void> {
-    return this.#calls.run(() => this.#parts.level.probe());
+    return this.#calls.run(() => this.#options.level.probe());
   }
 
   close(): Promise<void> {
     return this.#calls.close(
       () => this.#sweeper.stop(),
-      () => this.#parts.level.close(),
+      () => this.#options.level.close(),
     );
   }
 }

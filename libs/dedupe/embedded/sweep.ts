@@ -12,7 +12,7 @@ export interface Swept {
 
 export type SweepReport = ({ readonly kind: 'done' } & Swept) | { readonly kind: 'failed'; readonly fault: Fault };
 
-interface SweepParts {
+interface SweepOptions {
   readonly level: LevelFolder;
   readonly writes: IdWriteBatcher<Put>;
   readonly stored: StoredIds;
@@ -39,12 +39,12 @@ const EVENT_KEPT_LONGER_MS = 3_600_000;
  * commits, and nothing delays a reserve.
  */
 export class Sweeper {
-  readonly #parts: SweepParts;
+  readonly #options: SweepOptions;
   readonly #stopping = new AbortController();
   readonly #stopped: Promise<void>;
 
-  constructor(parts: SweepParts) {
-    this.#parts = parts;
+  constructor(options: SweepOptions) {
+    this.#options = options;
     this.#stopped = this.#sweepForEver();
   }
 
@@ -58,16 +58,16 @@ export class Sweeper {
     const { signal } = this.#stopping;
     let waitMs = FIRST_SWEEP_AFTER_MS;
     for (;;) {
-      await this.#parts.sleeper.sleep(waitMs, signal);
+      await this.#options.sleeper.sleep(waitMs, signal);
       if (signal.aborted) return;
-      this.#parts.onSweep(await this.#sweep(signal));
+      this.#options.onSweep(await this.#sweep(signal));
       waitMs = SWEEP_EVERY_MS;
     }
   }
 
   async #sweep(signal: AbortSignal): Promise<SweepReport> {
     try {
-      return { kind: 'done', ...(await sweepOnce(this.#parts, signal)) };
+      return { kind: 'done', ...(await sweepOnce(this.#options, signal)) };
     } catch (thrown) {
       return { kind: 'failed', fault: asFault(thrown) };
     }
@@ -78,13 +78,13 @@ export class Sweeper {
  * Visits every key once, in order, deletes the dead ones and tells `stored` about the others. When `signal` aborts, it
  * returns what it has deleted so far.
  */
-export async function sweepOnce(parts: Omit<SweepParts, 'onSweep'>, signal?: AbortSignal): Promise<Swept> {
-  const { level, writes, stored } = parts;
+export async function sweepOnce(options: Omit<SweepOptions, 'onSweep'>, signal?: AbortSignal): Promise<Swept> {
+  const { level, writes, stored } = options;
   const idsAbout = (await level.approximateBytes()) / BYTES_PER_ID;
   await writes.alone(async () => stored.begin(idsAbout));
   let isComplete = false;
   try {
-    const swept = await sweepChunks(parts, signal);
+    const swept = await sweepChunks(options, signal);
     isComplete = swept.isComplete;
     return { expired: swept.expired, unreadable: swept.unreadable };
   } finally {
@@ -93,7 +93,7 @@ export async function sweepOnce(parts: Omit<SweepParts, 'onSweep'>, signal?: Abo
 }
 
 async function sweepChunks(
-  { level, writes, stored, clock, sleeper }: Omit<SweepParts, 'onSweep'>,
+  { level, writes, stored, clock, sleeper }: Omit<SweepOptions, 'onSweep'>,
   signal?: AbortSignal,
 ): Promise<Swept & { isComplete: boolean }> {
   let expired = 0;
@@ -121,7 +121,7 @@ async function sweepChunks(
  * commit can happen in here. Not fsynced: if a deletion is lost, the next sweep repeats it.
  */
 async function deleteDead(
-  { level, stored, clock }: Pick<SweepParts, 'level' | 'stored' | 'clock'>,
+  { level, stored, clock }: Pick<SweepOptions, 'level' | 'stored' | 'clock'>,
   keys: readonly string[],
 ): Promise<Swept> {
   const values = await level.getMany(keys);

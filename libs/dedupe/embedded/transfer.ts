@@ -3,19 +3,19 @@ import { type KnownId, knownId, type ListedIds, parseStoredKey } from '../transf
 import { commitEndMs, eventKey, expiresAtNs, fingerprintKey, readEvent, readFingerprint, stateOf } from './format.ts';
 import type { Put } from './level-folder.ts';
 import { eventPut, putsOf } from './puts.ts';
-import type { ReserveParts } from './reserve.ts';
+import type { ReserveOptions } from './reserve.ts';
 
 const PAGE_ENTRIES = 2000;
 
-export function embeddedTransfer(parts: ReserveParts): ListedIds {
+export function embeddedTransfer(options: ReserveOptions): ListedIds {
   return {
     kind: 'listed',
-    list: () => list(parts),
-    remember: async (ids) => void (await parts.writes.write(ids.flatMap(entriesOf))),
+    list: () => list(options),
+    remember: async (ids) => void (await options.writes.write(ids.flatMap(entriesOf))),
   };
 }
 
-async function* list({ level, clock }: ReserveParts): AsyncGenerator<readonly (KnownId | null)[]> {
+async function* list({ level, clock }: ReserveOptions): AsyncGenerator<readonly (KnownId | null)[]> {
   let entries = await level.scan('', PAGE_ENTRIES);
   for (; entries.length > 0; entries = await level.scan(entries.at(-1)![0], PAGE_ENTRIES)) {
     // No other entry has the shape of a commit.

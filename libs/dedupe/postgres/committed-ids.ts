@@ -2,7 +2,7 @@ import type { KeyedRows, KeyedSql } from '@tidemark/driver/postgres';
 import { WINDOW_RECORDS_MAX } from '@tidemark/kernel';
 import { type Expiry, type JointKey, storedKeyOf } from '../port.ts';
 import { idKey } from './id-key.ts';
-import { type IdStoreParts, claimWithoutRow, newClaim } from './reserve.ts';
+import { type IdStoreOptions, claimWithoutRow, newClaim } from './reserve.ts';
 import { COMMITTED } from './schema.ts';
 import { insertIds, later, newNumber, occurrenceSql, ifFingerprints } from './statements.ts';
 
@@ -18,7 +18,7 @@ interface ExpiringClaim extends Expiry {
 const NOW = 'clock_timestamp()';
 
 /** Ids as a reserve and a commit leave them, so that every build reads them as duplicates, and sweeps them. */
-export function committedIds(parts: IdStoreParts, hasFingerprints: boolean): KeyedRows<JointKey> {
+export function committedIds(options: IdStoreOptions, hasFingerprints: boolean): KeyedRows<JointKey> {
   const forever = foreverSql(hasFingerprints);
   const expiring = expiringSql(hasFingerprints);
   return {
@@ -26,8 +26,8 @@ export function committedIds(parts: IdStoreParts, hasFingerprints: boolean): Key
     prepareWrite(keys) {
       const fingerprints = arrayText(keys.map(({ fingerprint }) => fingerprint ?? 'NULL'));
       if (keys.every(({ expiry }) => expiry === undefined))
-        return { sql: forever, values: [claimWithoutRow(parts), fingerprints] };
-      const { claimOfEachKey, claims } = assignClaims(parts, keys);
+        return { sql: forever, values: [claimWithoutRow(options), fingerprints] };
+      const { claimOfEachKey, claims } = assignClaims(options, keys);
       const columns = CLAIM_COLUMNS.map((column) => arrayText(claims.map((claim) => claim[column])));
       return { sql: expiring, values: [arrayText(claimOfEachKey), fingerprints, ...columns] };
     },
@@ -76,10 +76,10 @@ function expiringSql(hasFingerprints: boolean): KeyedSql {
 
 /** Keys with the same expiry share a claim, up to the size of a window, on which the sweep relies. */
 function assignClaims(
-  parts: IdStoreParts,
+  options: IdStoreOptions,
   keys: readonly JointKey[],
 ): { claimOfEachKey: bigint[]; claims: ExpiringClaim[] } {
-  const forever = claimWithoutRow(parts);
+  const forever = claimWithoutRow(options);
   const claims: ExpiringClaim[] = [];
   const claimOfEachKey = keys.map(({ expiry }) => {
     if (expiry === undefined) return forever;
@@ -87,7 +87,7 @@ function assignClaims(
       ({ retentionMs, occurrence }) => retentionMs === expiry.retentionMs && occurrence === expiry.occurrence,
     );
     if (claim === undefined || claim.keysCount === WINDOW_RECORDS_MAX) {
-      claim = { ...expiry, id: newClaim(parts), keysCount: 0 };
+      claim = { ...expiry, id: newClaim(options), keysCount: 0 };
       claims.push(claim);
     }
     claim.keysCount++;

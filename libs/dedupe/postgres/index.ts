@@ -19,7 +19,7 @@ import type { IdTransfer, MovableDeduplicator } from '../transfer.ts';
 import { committedIds } from './committed-ids.ts';
 import { addFingerprintColumns } from './fingerprint-columns.ts';
 import { JoinedReserves } from './joined-reserves.ts';
-import { type IdStoreParts, reserveDistinct } from './reserve.ts';
+import { type IdStoreOptions, reserveDistinct } from './reserve.ts';
 import { SCHEMA } from './schema.ts';
 import { type JoinedCommits, commitAll, joinedCommits, releaseAll } from './settle.ts';
 import { type Statements, statementsAt } from './statements.ts';
@@ -59,13 +59,13 @@ export function connectPostgresDeduplicator(options: PostgresDedupeOptions): Pro
       const hasFingerprints = await addFingerprintColumns(connection, options.warn);
       const onServerTime = statementsAt('clock_timestamp()', hasFingerprints);
       const { statements = () => onServerTime } = options;
-      const parts = { connection, clock, sleeper, random, statements, warn: options.warn };
-      return new PostgresDeduplicator({ ...parts, commits: joinedCommits(parts) }, hasFingerprints);
+      const dependencies = { connection, clock, sleeper, random, statements, warn: options.warn };
+      return new PostgresDeduplicator({ ...dependencies, commits: joinedCommits(dependencies) }, hasFingerprints);
     },
   );
 }
 
-interface Parts extends IdStoreParts {
+interface Options extends IdStoreOptions {
   readonly sleeper: Sleeper;
   readonly commits: JoinedCommits;
   warn(message: string): void;
@@ -75,17 +75,17 @@ class PostgresDeduplicator implements PostgresIds {
   readonly committedIds: KeyedRows<JointKey>;
   readonly transfer: IdTransfer;
   readonly #reserves: JoinedReserves;
-  readonly #parts: Parts;
+  readonly #options: Options;
   readonly #running = new RunningCalls();
   readonly #stopping = new AbortController();
   readonly #swept: Promise<void>;
 
-  constructor(parts: Parts, hasFingerprints: boolean) {
-    this.committedIds = committedIds(parts, hasFingerprints);
-    this.transfer = postgresTransfer(parts, hasFingerprints);
-    this.#reserves = new JoinedReserves((ids, terms) => reserveDistinct(parts, ids, terms));
-    this.#parts = parts;
-    this.#swept = sweepForEver(parts, this.#stopping.signal);
+  constructor(options: Options, hasFingerprints: boolean) {
+    this.committedIds = committedIds(options, hasFingerprints);
+    this.transfer = postgresTransfer(options, hasFingerprints);
+    this.#reserves = new JoinedReserves((ids, terms) => reserveDistinct(options, ids, terms));
+    this.#options = options;
+    this.#swept = sweepForEver(options, this.#stopping.signal);
   }
 
   reserve(keys: readonly DedupeKey[], leaseMs: number, retentionMs = 0): Promise<readonly Claim[]> {
@@ -94,15 +94,15 @@ class PostgresDeduplicator implements PostgresIds {
   }
 
   commit(claims: readonly Claim[], retentionMs: number): Promise<void> {
-    return this.#running.run(() => commitAll(this.#parts, claimedOf(claims), retentionMs));
+    return this.#running.run(() => commitAll(this.#options, claimedOf(claims), retentionMs));
   }
 
   release(claims: readonly Claim[]): Promise<void> {
-    return this.#running.run(() => releaseAll(this.#parts, claimedOf(claims)));
+    return this.#running.run(() => releaseAll(this.#options, claimedOf(claims)));
   }
 
   ping(): Promise<void> {
-    return this.#running.run(() => this.#parts.connection.ping('dedupe_claims', 'id'));
+    return this.#running.run(() => this.#options.connection.ping('dedupe_claims', 'id'));
   }
 
   close(): Promise<void> {
@@ -110,6 +110,6 @@ class PostgresDeduplicator implements PostgresIds {
       this.#stopping.abort();
       return this.#swept;
     };
-    return this.#running.close(stop, () => this.#parts.connection.close());
+    return this.#running.close(stop, () => this.#options.connection.close());
   }
 }

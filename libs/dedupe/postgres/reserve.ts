@@ -4,7 +4,7 @@ import { type Claim, type ReserveTerms, type StoredId, duplicateOf } from '../po
 import { idKey } from './id-key.ts';
 import type { Statements } from './statements.ts';
 
-export interface IdStoreParts {
+export interface IdStoreOptions {
   readonly connection: PostgresConnection;
   readonly clock: Clock;
   readonly random: Random;
@@ -47,19 +47,23 @@ const ROUNDS_MAX = 5;
  * Claims what is free, in one transaction if all ids are new. Claims are not synced: a crash of the server may end them
  * early, as the end of their lease would.
  */
-export function reserveDistinct(parts: IdStoreParts, ids: readonly StoredId[], terms: ReserveTerms): Promise<Claim[]> {
-  return new Reserve(parts, terms).run(ids);
+export function reserveDistinct(
+  options: IdStoreOptions,
+  ids: readonly StoredId[],
+  terms: ReserveTerms,
+): Promise<Claim[]> {
+  return new Reserve(options, terms).run(ids);
 }
 
 class Reserve {
-  readonly #parts: IdStoreParts;
+  readonly #options: IdStoreOptions;
   readonly #terms: readonly [leaseMs: number, retentionMs: number];
   /** Every claim that was asked for, whether it was answered or not. */
   readonly #tried: bigint[] = [];
   readonly #answers: Claim[] = [];
 
-  constructor(parts: IdStoreParts, { leaseMs, retentionMs }: ReserveTerms) {
-    this.#parts = parts;
+  constructor(options: IdStoreOptions, { leaseMs, retentionMs }: ReserveTerms) {
+    this.#options = options;
     this.#terms = [leaseMs, retentionOrZero(retentionMs)];
   }
 
@@ -69,7 +73,7 @@ class Reserve {
     try {
       for (let round = 0; open.length > 0 && round < ROUNDS_MAX; round++) open = await this.#round(open);
     } catch (thrown) {
-      await giveBack(this.#parts, this.#tried).catch(() => {});
+      await giveBack(this.#options, this.#tried).catch(() => {});
       throw asFault(thrown);
     }
     for (const { id, place } of open) this.#answers[place] = { status: 'in_flight', key: id.key };
@@ -78,7 +82,7 @@ class Reserve {
 
   /** Returns the ids that are still open. */
   async #round(asked: Asked[]): Promise<Asked[]> {
-    const { reserve, standing } = this.#parts.statements();
+    const { reserve, standing } = this.#options.statements();
     const statement = { text: reserve, keepsPlan: true };
     const { claim, rows: answers } = await this.#take<[number, bigint | null]>(statement, asked);
     const [taken, occurrence] = answers[0] ?? [0, null];
@@ -108,20 +112,20 @@ class Reserve {
   }
 
   #look(text: string, values: readonly unknown[]): Promise<IdStateRow[]> {
-    return this.#parts.connection.read<IdStateRow>({ text, values }, RESERVE_MS_MAX, ANSWER_MS_MAX);
+    return this.#options.connection.read<IdStateRow>({ text, values }, RESERVE_MS_MAX, ANSWER_MS_MAX);
   }
 
   /** After the database's clock was set back, the claims of a dead process would hold their ids longer by that step. */
   async #shorten(claims: readonly bigint[]): Promise<void> {
     if (claims.length === 0) return;
-    const { connection, statements } = this.#parts;
+    const { connection, statements } = this.#options;
     await connection.write([{ text: statements().shorten, values: [claims, this.#terms[0]] }], CLAIMING);
   }
 
   /** Returns the ids that were still free. */
   async #takeOver({ asked, claims, occurrence }: Freed): Promise<Asked[]> {
     const more = [[...claims], occurrence];
-    const { takeOver } = this.#parts.statements();
+    const { takeOver } = this.#options.statements();
     const { claim, rows } = await this.#take<[nth: number, occurrence: bigint]>({ text: takeOver }, asked, more);
     return rows.map(([nth, event]) => {
       const one = asked[nth - 1]!;
@@ -151,11 +155,11 @@ class Reserve {
   ) {
     const fingerprints = asked.map(({ id }) => id.key.fingerprint ?? null);
     for (;;) {
-      const claim = newClaim(this.#parts);
+      const claim = newClaim(this.#options);
       this.#tried.push(claim);
       const values = [keysOf(asked), claim, ...this.#terms, fingerprints, ...more];
       try {
-        const [rows = []] = await this.#parts.connection.write<Row>([{ ...statement, values }], CLAIMING);
+        const [rows = []] = await this.#options.connection.write<Row>([{ ...statement, values }], CLAIMING);
         return { claim, rows };
       } catch (thrown) {
         if (!isTaken(thrown)) throw thrown;
@@ -184,7 +188,7 @@ export function retentionOrZero(retentionMs: number): number {
 const keysOf = (asked: readonly Asked[]): Buffer => uuidArray(asked.map(({ bytes }) => bytes));
 
 /** Milliseconds and 20 random bits. Two calls seldom make the same number; the database then refuses the second. */
-export function newClaim({ clock, random }: IdStoreParts): bigint {
+export function newClaim({ clock, random }: IdStoreOptions): bigint {
   return (BigInt(clock.now()) << 20n) | BigInt(Math.floor(random.fraction() * 2 ** 20));
 }
 
@@ -193,12 +197,12 @@ export function newClaim({ clock, random }: IdStoreParts): bigint {
  * has it. With one number for all of them, the planner would expect each claim to have most of the ids, and scan the
  * table to find those of one.
  */
-export function claimWithoutRow(parts: IdStoreParts): bigint {
-  return newClaim(parts) - 2n ** 63n;
+export function claimWithoutRow(options: IdStoreOptions): bigint {
+  return newClaim(options) - 2n ** 63n;
 }
 
 /** Gives up whole claims. */
-export async function giveBack({ connection, statements }: IdStoreParts, claims: readonly bigint[]): Promise<void> {
+export async function giveBack({ connection, statements }: IdStoreOptions, claims: readonly bigint[]): Promise<void> {
   const text = statements().giveBack;
   const sorted = [...claims].sort((a, b) => (a < b ? -1 : 1));
   if (sorted.length === 0) return;

@@ -5,7 +5,7 @@ import { type ClaimedKey, type StoredId, storedKeyOf } from '../port.ts';
 import { idKey } from './id-key.ts';
 import {
   CLAIMING,
-  type IdStoreParts,
+  type IdStoreOptions,
   claimWithoutRow,
   giveBack,
   isTaken,
@@ -34,67 +34,71 @@ interface Commit {
 /** Callers that shared a reserve usually share a write too, so that their claim is committed as a whole. */
 export type JoinedCommits = IdWriteBatcher<Commit>;
 
-export function joinedCommits(parts: IdStoreParts): JoinedCommits {
+export function joinedCommits(options: IdStoreOptions): JoinedCommits {
   return new IdWriteBatcher(async (commits) => {
     const groups = [...Map.groupBy(commits, ({ retentionMs }) => retentionMs)].flatMap(([retentionMs, some]) =>
       groupsOf(some.map(({ claim }) => claim)).map((group) => ({ ...group, retentionMs })),
     );
-    await commitGroups(parts, groups.sort(byClaim));
+    await commitGroups(options, groups.sort(byClaim));
   });
 }
 
 type KeptGroup = Group & { readonly retentionMs: number };
 
-interface CommitParts extends IdStoreParts {
+interface CommitOptions extends IdStoreOptions {
   readonly sleeper: Sleeper;
   readonly commits: JoinedCommits;
 }
 
 /** Commits until the database answers, for the events are published: a repeat is the same commit. */
-export async function commitAll(parts: CommitParts, claims: readonly ClaimedKey[], retentionMs: number): Promise<void> {
+export async function commitAll(
+  options: CommitOptions,
+  claims: readonly ClaimedKey[],
+  retentionMs: number,
+): Promise<void> {
   if (claims.length === 0) return;
   const commits = claims.map((claim) => ({ claim, retentionMs: retentionOrZero(retentionMs) }));
-  const untilMs = parts.clock.monotonic() + COMMIT_MS_MAX;
+  const untilMs = options.clock.monotonic() + COMMIT_MS_MAX;
   for (let attempt = 0; ; attempt++) {
     try {
-      await parts.commits.write(commits);
+      await options.commits.write(commits);
       return;
     } catch (thrown) {
-      const waitMs = backoffMs(attempt, BACKOFF, parts.random);
-      if (asFault(thrown).code !== 'unavailable' || parts.clock.monotonic() + waitMs > untilMs) throw thrown;
-      await parts.sleeper.sleep(waitMs);
+      const waitMs = backoffMs(attempt, BACKOFF, options.random);
+      if (asFault(thrown).code !== 'unavailable' || options.clock.monotonic() + waitMs > untilMs) throw thrown;
+      await options.sleeper.sleep(waitMs);
     }
   }
 }
 
 /** Commits whole claims where possible, and otherwise id by id, whoever holds the ids by now. */
-async function commitGroups(parts: IdStoreParts, groups: readonly KeptGroup[]): Promise<void> {
-  const { keep, keepForever } = parts.statements();
+async function commitGroups(options: IdStoreOptions, groups: readonly KeptGroup[]): Promise<void> {
+  const { keep, keepForever } = options.statements();
   const whole = groups.filter(({ isWhole }) => isWhole);
   const statements = whole.map(({ claim, retentionMs }) =>
     retentionMs === 0
       ? { text: keepForever, values: [claim], keepsPlan: true }
       : { text: keep, values: [claim, retentionMs], keepsPlan: true },
   );
-  const kept = whole.length === 0 ? [] : await parts.connection.write(statements, { answerMsMax: ANSWER_MS_MAX });
+  const kept = whole.length === 0 ? [] : await options.connection.write(statements, { answerMsMax: ANSWER_MS_MAX });
   const left = groups.filter((group) => !group.isWhole || kept[whole.indexOf(group)]?.length === 0);
-  const each = left.map((group) => keepEach(parts, group));
-  if (each.length > 0) await parts.connection.write(each, { answerMsMax: ANSWER_MS_MAX });
+  const each = left.map((group) => keepEach(options, group));
+  if (each.length > 0) await options.connection.write(each, { answerMsMax: ANSWER_MS_MAX });
 }
 
-function keepEach(parts: IdStoreParts, { ids, occurrence, retentionMs }: KeptGroup): Statement {
-  const claim = retentionMs === 0 && occurrence === 0 ? claimWithoutRow(parts) : newClaim(parts);
+function keepEach(options: IdStoreOptions, { ids, occurrence, retentionMs }: KeptGroup): Statement {
+  const claim = retentionMs === 0 && occurrence === 0 ? claimWithoutRow(options) : newClaim(options);
   const fingerprints = inOrder(ids).map(({ id }) => id.key.fingerprint ?? null);
   const values = [keysOf(ids), claim, occurrence, retentionMs || null, fingerprints];
-  return { text: parts.statements().keepEach, values };
+  return { text: options.statements().keepEach, values };
 }
 
 /** Releases are not synced, so a crash of the server may leave a claim to lapse. */
-export async function releaseAll(parts: IdStoreParts, claims: readonly ClaimedKey[]): Promise<void> {
+export async function releaseAll(options: IdStoreOptions, claims: readonly ClaimedKey[]): Promise<void> {
   const groups = groupsOf(claims);
-  const { giveBackEach } = parts.statements();
+  const { giveBackEach } = options.statements();
   await giveBack(
-    parts,
+    options,
     groups.filter(({ isWhole }) => isWhole).map(({ claim }) => claim),
   );
   const some = groups.filter(({ isWhole }) => !isWhole);
@@ -102,9 +106,9 @@ export async function releaseAll(parts: IdStoreParts, claims: readonly ClaimedKe
   for (let isDone = false; !isDone;) {
     const statements = some.map(({ claim, ids }) => ({
       text: giveBackEach,
-      values: [keysOf(ids), claim, newClaim(parts)],
+      values: [keysOf(ids), claim, newClaim(options)],
     }));
-    isDone = await parts.connection.write(statements, CLAIMING).then(
+    isDone = await options.connection.write(statements, CLAIMING).then(
       () => true,
       (thrown: unknown) => {
         if (isTaken(thrown)) return false;

@@ -1,7 +1,7 @@
 import { type Sleeper, asFault } from '@tidemark/kernel';
-import type { IdStoreParts } from './reserve.ts';
+import type { IdStoreOptions } from './reserve.ts';
 
-export interface SweepParts extends IdStoreParts {
+export interface IdSweepOptions extends IdStoreOptions {
   readonly sleeper: Sleeper;
   warn(message: string): void;
 }
@@ -16,12 +16,12 @@ const PAUSE_FACTOR = 10;
  * Removes ids that are over, in small steps, until it is stopped. Any number of processes may do it: they take
  * different claims.
  */
-export async function sweepForEver(parts: SweepParts, stopping: AbortSignal): Promise<void> {
-  const { sleeper, warn } = parts;
+export async function sweepForEver(options: IdSweepOptions, stopping: AbortSignal): Promise<void> {
+  const { sleeper, warn } = options;
   await sleeper.sleep(PASS_EVERY_MS, stopping);
   while (!stopping.aborted) {
     try {
-      await sweep(parts, stopping);
+      await sweep(options, stopping);
     } catch (thrown) {
       warn(`expired ids could not be removed, and will be retried: ${asFault(thrown).message}`);
     }
@@ -31,7 +31,7 @@ export async function sweepForEver(parts: SweepParts, stopping: AbortSignal): Pr
 
 /** Runs one pass, until a step finds less than it could take. */
 export async function sweep(
-  { connection, clock, sleeper, statements }: SweepParts,
+  { connection, clock, sleeper, statements }: IdSweepOptions,
   stopping: AbortSignal,
 ): Promise<void> {
   for (let found = STEP_CLAIMS; found === STEP_CLAIMS && !stopping.aborted;) {

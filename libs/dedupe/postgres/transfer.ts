@@ -2,7 +2,7 @@ import { uuidArray } from '@tidemark/driver/postgres';
 import { type DedupeKey, storedKeyOf } from '../port.ts';
 import { type HashedIds, type KnownId, knownId } from '../transfer.ts';
 import { idKey, LAST_MARKER_KEY } from './id-key.ts';
-import { claimWithoutRow, newClaim, type IdStoreParts } from './reserve.ts';
+import { claimWithoutRow, newClaim, type IdStoreOptions } from './reserve.ts';
 import { COMMITTED } from './schema.ts';
 
 const IS_KNOWN = `(claims.state IS NULL OR (claims.state = ${COMMITTED} AND claims.ends_at > clock_timestamp()))`;
@@ -23,8 +23,8 @@ const find = (hasFingerprints: boolean): string => `
 
 type FoundRow = [nth: number, occurrence: bigint, endsMs: bigint | null, fingerprint: bigint | null];
 
-export function postgresTransfer(parts: IdStoreParts, hasFingerprints: boolean): HashedIds {
-  const { connection } = parts;
+export function postgresTransfer(options: IdStoreOptions, hasFingerprints: boolean): HashedIds {
+  const { connection } = options;
   return {
     kind: 'hashed',
     count: async () =>
@@ -38,25 +38,28 @@ export function postgresTransfer(parts: IdStoreParts, hasFingerprints: boolean):
       }
       return found;
     },
-    remember: (ids) => remember(parts, ids),
+    remember: (ids) => remember(options, ids),
   };
 }
 
 /** Ids share a claim if their retentions end in the same second. */
-async function remember(parts: IdStoreParts, ids: readonly KnownId[]): Promise<void> {
+async function remember(options: IdStoreOptions, ids: readonly KnownId[]): Promise<void> {
   const endOf = ({ endsMs }: KnownId): number | null => (endsMs === null ? null : 1000 * Math.ceil(endsMs / 1000));
   const groups = Map.groupBy(ids, (id) => `${id.occurrence} ${endOf(id)}`);
   // Many random numbers of one millisecond would not all differ.
-  const first = newClaim(parts);
+  const first = newClaim(options);
   const statements = Array.from(groups.values(), (group, nth) => {
     const [{ occurrence }, endsMs] = [group[0]!, endOf(group[0]!)];
-    const claim = endsMs === null && occurrence === 0 ? claimWithoutRow(parts) : first + BigInt(nth);
+    const claim = endsMs === null && occurrence === 0 ? claimWithoutRow(options) : first + BigInt(nth);
     const keys = group.map(({ key }) => key);
     const fingerprints = keys.map(({ fingerprint }) => fingerprint ?? null);
-    const retentionMs = endsMs === null ? null : Math.ceil(endsMs - parts.clock.now());
-    return { text: parts.statements().keepEach, values: [keysOf(keys), claim, occurrence, retentionMs, fingerprints] };
+    const retentionMs = endsMs === null ? null : Math.ceil(endsMs - options.clock.now());
+    return {
+      text: options.statements().keepEach,
+      values: [keysOf(keys), claim, occurrence, retentionMs, fingerprints],
+    };
   });
-  if (statements.length > 0) await parts.connection.write(statements);
+  if (statements.length > 0) await options.connection.write(statements);
 }
 
 const keysOf = (keys: readonly DedupeKey[]): Buffer =>

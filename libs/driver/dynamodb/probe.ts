@@ -38,19 +38,19 @@ export interface ProbeResult {
  * every right is granted. Throws `unavailable` when DynamoDB does not answer.
  */
 export async function probeTable(
-  parts: ProbeWaits & { readonly client: DynamoClient },
+  options: ProbeWaits & { readonly client: DynamoClient },
   { setting, definition, rights }: ProbedTable,
 ): Promise<ProbeResult> {
   const name = definition.TableName ?? '';
-  const shape = await tableShape(parts, definition);
+  const shape = await tableShape(options, definition);
   const problems = shape.kind === 'fit' ? [] : [shape.problem];
   // A table that does not exist denies everything, with less helpful messages.
   if (shape.kind !== 'unfit')
     problems.push(
       ...(await missingRights(
-        parts,
+        options,
         `the table "${name}"`,
-        rights.map(({ actions, use }) => ({ actions, use: () => use(parts.client, name) })),
+        rights.map(({ actions, use }) => ({ actions, use: () => use(options.client, name) })),
       )),
     );
   return {
@@ -154,14 +154,14 @@ const RECHECK_MS = 2000;
  * missing one is looked up twice.
  */
 export async function tableShape(
-  parts: ProbeWaits & { readonly client: DynamoClient },
+  options: ProbeWaits & { readonly client: DynamoClient },
   wanted: CreateTableCommandInput,
 ): Promise<Shape> {
   const describe = (): Promise<Shape> =>
-    retryThrottled(parts, tableCalled(wanted.TableName ?? ''), () => shapeOf(parts.client, wanted));
+    retryThrottled(options, tableCalled(wanted.TableName ?? ''), () => shapeOf(options.client, wanted));
   const shape = await describe();
   if (shape.kind === 'fit' || !shape.isAbsent) return shape;
-  await parts.sleeper.sleep(RECHECK_MS);
+  await options.sleeper.sleep(RECHECK_MS);
   return describe();
 }
 

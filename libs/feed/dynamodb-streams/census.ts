@@ -26,7 +26,7 @@ import {
 import type { StreamsMetrics } from './report.ts';
 import { isRelayNote, type ShardStep } from './shard.ts';
 
-export interface CensusesParts {
+export interface CensusesOptions {
   readonly table: LeaseTable;
   readonly clock: Clock;
   readonly log: Logger;
@@ -41,10 +41,10 @@ type Rows = Map<string, LeaseRow>;
  * every censusMs.
  */
 export class Censuses {
-  readonly #parts: CensusesParts;
+  readonly #options: CensusesOptions;
 
-  constructor(parts: CensusesParts) {
-    this.#parts = parts;
+  constructor(options: CensusesOptions) {
+    this.#options = options;
   }
 
   /**
@@ -52,7 +52,7 @@ export class Censuses {
    * A running one is finished first.
    */
   async request(reason: string): Promise<void> {
-    const { table } = this.#parts;
+    const { table } = this.#options;
     for (;;) {
       const rows = await table.rows();
       const control = controlOf(rows.get(CONTROL_KEY));
@@ -67,14 +67,14 @@ export class Censuses {
     const control = controlOf(rows.get(CONTROL_KEY));
     const reason = control === null ? 'the fold is new' : 'the stream is new';
     const first = { opsTable, label, census: 0, segments: 0, atMs: 0, listedAtMs: 0, reason };
-    return this.#next(rows, control ?? first, { label, listedAtMs: this.#parts.clock.now() }, reason);
+    return this.#next(rows, control ?? first, { label, listedAtMs: this.#options.clock.now() }, reason);
   }
 
   /**
    * Requests the next regular census, when the last one is finished and old enough. Deletes rows that no census uses.
    */
   async look(rows: Rows, control: Control): Promise<void> {
-    const { table, clock, censusMs } = this.#parts;
+    const { table, clock, censusMs } = this.#options;
     for (const row of staleSegments(control, rows)) {
       await table.remove(row);
       rows.delete(row.key);
@@ -85,7 +85,7 @@ export class Censuses {
   }
 
   async #next(rows: Rows, before: Control, change: Partial<Control>, reason: string): Promise<boolean> {
-    const { table, clock, log, segments } = this.#parts;
+    const { table, clock, log, segments } = this.#options;
     const seen = rows.get(CONTROL_KEY);
     const control = { ...before, ...change, census: before.census + 1, segments, atMs: clock.now(), reason };
     const row = controlRow(seen, control);
@@ -96,7 +96,7 @@ export class Censuses {
   }
 }
 
-export interface CensusParts {
+export interface CensusOptions {
   readonly client: DynamoClient;
   readonly opsTable: string;
   readonly clock: Clock;
@@ -141,7 +141,7 @@ const PROGRESS_MS = 60_000;
  * append that was acknowledged before its page is read is named.
  */
 export class CensusReader {
-  readonly #parts: CensusParts;
+  readonly #options: CensusOptions;
   readonly #segment: number;
   #state: SegmentState;
   #skipsStreams = true;
@@ -152,20 +152,20 @@ export class CensusReader {
   #named = 0;
   #loggedAtMs: number;
 
-  constructor(parts: CensusParts, segment: number, state: SegmentState) {
-    this.#parts = parts;
+  constructor(options: CensusOptions, segment: number, state: SegmentState) {
+    this.#options = options;
     this.#segment = segment;
     this.#state = state;
-    this.#loggedAtMs = parts.clock.monotonic();
+    this.#loggedAtMs = options.clock.monotonic();
   }
 
   get dueAtMs(): number {
-    return Math.max(this.#dueAtMs, this.#parts.pace.freeAtMs);
+    return Math.max(this.#dueAtMs, this.#options.pace.freeAtMs);
   }
 
   /** Reads one page. Rejects with a Fault when the table does not answer; the segment is then due again later. */
   async step(signal: AbortSignal): Promise<ShardStep | null> {
-    const { metrics, opsTable } = this.#parts;
+    const { metrics, opsTable } = this.#options;
     try {
       const page = await this.#scan(signal);
       const seen = streamsOf(page.Items ?? []);
@@ -191,7 +191,7 @@ export class CensusReader {
   }
 
   async #scan(signal: AbortSignal): Promise<ScanCommandOutput> {
-    const { client, opsTable, pace } = this.#parts;
+    const { client, opsTable, pace } = this.#options;
     const { after, segments } = this.#state;
     const command = new ScanCommand({
       TableName: opsTable,
@@ -215,13 +215,13 @@ export class CensusReader {
   async #head(seen: SeenStream, isCut: boolean, signal: AbortSignal): Promise<bigint> {
     const counter = isCut && seen.counter === 'unseen' ? await this.#counter(seen.stream, signal) : seen.counter;
     if (counter === 'unreadable')
-      this.#parts.log.warn({ stream: seen.stream }, 'the counter of a stream cannot be read: its newest op is used');
+      this.#options.log.warn({ stream: seen.stream }, 'the counter of a stream cannot be read: its newest op is used');
     const isSettled = typeof counter === 'bigint' || !isCut;
     return isSettled ? headOf({ ...seen, counter }) : this.#top(seen.stream, signal);
   }
 
   async #counter(stream: string, signal: AbortSignal): Promise<SeenStream['counter']> {
-    const { client, opsTable: TableName, pace } = this.#parts;
+    const { client, opsTable: TableName, pace } = this.#options;
     const Key = { stream_id: { S: stream }, seq: { N: '0' } };
     const { Item } = await client.send(new GetItemCommand({ TableName, Key, ConsistentRead: true }), {
       abortSignal: signal,
@@ -231,7 +231,7 @@ export class CensusReader {
   }
 
   async #top(stream: string, signal: AbortSignal): Promise<bigint> {
-    const { client, opsTable: TableName, pace } = this.#parts;
+    const { client, opsTable: TableName, pace } = this.#options;
     const command = new QueryCommand({
       TableName,
       KeyConditionExpression: 'stream_id = :stream AND seq > :zero',
@@ -259,7 +259,7 @@ export class CensusReader {
   }
 
   #logProgress(isEnd: boolean): void {
-    const { log, clock } = this.#parts;
+    const { log, clock } = this.#options;
     const nowMs = clock.monotonic();
     if (!isEnd && nowMs - this.#loggedAtMs < PROGRESS_MS) return;
     this.#loggedAtMs = nowMs;
@@ -269,7 +269,7 @@ export class CensusReader {
   }
 
   #backOff(): void {
-    const { clock, random } = this.#parts;
+    const { clock, random } = this.#options;
     this.#dueAtMs = clock.monotonic() + backoffMs(this.#attempt++, RETRY, random);
   }
 }

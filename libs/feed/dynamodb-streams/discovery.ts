@@ -20,7 +20,7 @@ import {
 import { generations, missingFrom, planLineage, type Shard, type ShardListing } from './lineage.ts';
 import type { StreamsClient } from './shard.ts';
 
-export interface DiscoveryParts {
+export interface DiscoveryOptions {
   readonly client: DynamoClient;
   readonly streams: StreamsClient;
   readonly opsTable: string;
@@ -77,7 +77,7 @@ const PARENTS_MAX = 5;
  */
 export class Discovery {
   followed: StreamListing | null = null;
-  readonly #parts: DiscoveryParts;
+  readonly #options: DiscoveryOptions;
   #dueAtMs = -Infinity;
   #restMs = HURRY_MS;
   #absences = new Map<string, Absence>();
@@ -87,8 +87,8 @@ export class Discovery {
   #childrenDueAtMs = Infinity;
   #childrenRestMs = HURRY_MS;
 
-  constructor(parts: DiscoveryParts) {
-    this.#parts = parts;
+  constructor(options: DiscoveryOptions) {
+    this.#options = options;
   }
 
   get dueAtMs(): number {
@@ -121,7 +121,7 @@ export class Discovery {
 
   /** Lists the shards when it is time, and updates the rows. Returns whether it did. */
   async look(rows: Rows): Promise<boolean> {
-    const { clock, discoveryMs, opsTable, name } = this.#parts;
+    const { clock, discoveryMs, opsTable, name } = this.#options;
     const control = controlOf(rows.get(CONTROL_KEY));
     if (control !== null && control.opsTable !== opsTable)
       throw new Fault('misconfigured', otherTable(name, control.opsTable, opsTable));
@@ -142,7 +142,7 @@ export class Discovery {
     const listing = await this.#list(arn, newest);
     this.#countListing(beganAtMs);
     const isReady = await this.#update(rows, label, listing, isNew);
-    if (isNew && !(isReady && (await this.#parts.censuses.begin(rows, opsTable, label)))) return false;
+    if (isNew && !(isReady && (await this.#options.censuses.begin(rows, opsTable, label)))) return false;
     // A census covers shards that still wait for a parent when they are found.
     if (!isNew) await this.#note(rows);
     this.followed = { arn, label, listing };
@@ -154,18 +154,18 @@ export class Discovery {
 
   /** One child may be listed before the other, so this is repeated until all shards are listed. */
   async #lookForChildren(rows: Rows, followed: StreamListing): Promise<void> {
-    this.#childrenDueAtMs = this.#parts.clock.monotonic() + this.#childrenRestMs;
+    this.#childrenDueAtMs = this.#options.clock.monotonic() + this.#childrenRestMs;
     this.#childrenRestMs *= 2;
     const listing = new Map(followed.listing);
     for (const parent of this.#ended)
-      for (const [id, child] of await listShards(this.#parts, followed.arn, parent)) listing.set(id, child);
+      for (const [id, child] of await listShards(this.#options, followed.arn, parent)) listing.set(id, child);
     const restMs = this.#restMs;
     if (await this.#update(rows, followed.label, listing, false)) this.#restMs = restMs;
     this.followed = { ...followed, listing };
   }
 
   async #newest(): Promise<TableStream> {
-    const { client, opsTable, signal, log } = this.#parts;
+    const { client, opsTable, signal, log } = this.#options;
     const newest = await newestStream(client, opsTable, signal);
     if (newest === null)
       throw new Fault('misconfigured', `the table "${opsTable}" has no stream: enable DynamoDB Streams`);
@@ -178,7 +178,7 @@ export class Discovery {
   /** The shards of a disabled stream are gone after a day. */
   async #list(arn: string, { isOn }: TableStream): Promise<ShardListing> {
     try {
-      return await listShards(this.#parts, arn);
+      return await listShards(this.#options, arn);
     } catch (thrown) {
       if (!isOn && nameOf((thrown as Error).cause) === 'ResourceNotFoundException') return new Map<string, Shard>();
       throw faultOf(thrown, `the stream ${arn}`);
@@ -187,7 +187,7 @@ export class Discovery {
 
   /** Makes and deletes rows. Returns whether every listed shard has a row now. */
   async #update(rows: Rows, label: string, listing: ShardListing, isNew: boolean): Promise<boolean> {
-    const { table, censuses, clock, log } = this.#parts;
+    const { table, censuses, clock, log } = this.#options;
     const shards = shardRows(rows, label);
     this.#watch(missingFrom(listing, shards), clock.monotonic());
     const { found, orphans, waiting, finished } = planLineage(
@@ -219,10 +219,10 @@ export class Discovery {
   async #note(rows: Rows): Promise<void> {
     const seen = rows.get(CONTROL_KEY);
     const control = controlOf(seen);
-    const listedAtMs = this.#parts.clock.now();
+    const listedAtMs = this.#options.clock.now();
     if (seen === undefined || control === null || Math.abs(listedAtMs - control.listedAtMs) < NOTE_EVERY_MS) return;
     const next = controlRow(seen, { ...control, listedAtMs });
-    if (await this.#parts.table.swap(seen, next)) rows.set(CONTROL_KEY, next);
+    if (await this.#options.table.swap(seen, next)) rows.set(CONTROL_KEY, next);
   }
 
   /** Notes since when these have been missing from the listings. */
@@ -232,7 +232,7 @@ export class Discovery {
 
   #countListing(beganAtMs: number): void {
     for (const absence of this.#absences.values()) {
-      if (beganAtMs - absence.sinceMs >= this.#parts.lineageMs) absence.listings++;
+      if (beganAtMs - absence.sinceMs >= this.#options.lineageMs) absence.listings++;
     }
   }
 
@@ -244,14 +244,14 @@ export class Discovery {
   /** Deletes some of them; the others follow after a later listing. */
   async #remove(rows: Rows, useless: readonly LeaseRow[]): Promise<void> {
     await mapConcurrent(useless.slice(0, REMOVALS_MAX), WRITES_MAX, async (row) => {
-      await this.#parts.table.remove(row);
+      await this.#options.table.remove(row);
       rows.delete(row.key);
     });
   }
 
   #isLongAway(id: string): boolean {
     const absence = this.#absences.get(id);
-    return absence !== undefined && this.#parts.clock.monotonic() - absence.sinceMs >= LONG_MS;
+    return absence !== undefined && this.#options.clock.monotonic() - absence.sinceMs >= LONG_MS;
   }
 }
 
@@ -299,7 +299,7 @@ const PAGE_MS = 250;
  * listed without its parent, or both may look open. Neither is an error.
  */
 async function listShards(
-  { streams, sleeper, signal }: Pick<DiscoveryParts, 'streams' | 'sleeper' | 'signal'>,
+  { streams, sleeper, signal }: Pick<DiscoveryOptions, 'streams' | 'sleeper' | 'signal'>,
   arn: string,
   parentId?: string,
 ): Promise<Map<string, Shard>> {

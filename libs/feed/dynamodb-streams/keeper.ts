@@ -29,7 +29,7 @@ import type { ActiveLease, WorkerLeases } from './leases.ts';
 import { isReadable } from './lineage.ts';
 import type { Reachability } from './reachability.ts';
 
-export interface KeeperParts extends ShareParts {
+export interface KeeperOptions extends ShareOptions {
   readonly table: LeaseTable;
   readonly discovery: Discovery;
   readonly censuses: Censuses;
@@ -63,7 +63,7 @@ type Task = 'renewing' | 'taking' | 'discovering';
  * it cannot know of a standby: a healthy worker takes them as after a crash, and without one they never change hands.
  */
 export class Keeper {
-  readonly #parts: KeeperParts;
+  readonly #options: KeeperOptions;
   readonly #share: Share;
   #running: Promise<unknown> | null = null;
   #discovering: Promise<void> | null = null;
@@ -71,15 +71,15 @@ export class Keeper {
   #usedAtMs = -Infinity;
   readonly #faults: Record<Task, Fault | null> = { renewing: null, taking: null, discovering: null };
 
-  constructor(parts: KeeperParts) {
-    this.#parts = parts;
-    this.#share = new Share(parts);
+  constructor(options: KeeperOptions) {
+    this.#options = options;
+    this.#share = new Share(options);
   }
 
   /** The current failure, or null if there is none. */
   get fault(): Fault | null {
     const { renewing, taking, discovering } = this.#faults;
-    return renewing ?? taking ?? discovering ?? this.#parts.reachability.fault;
+    return renewing ?? taking ?? discovering ?? this.#options.reachability.fault;
   }
 
   /** Shards that can be read now, by any worker; 0 before the first listing. */
@@ -89,14 +89,14 @@ export class Keeper {
 
   /** Called by every read. */
   use(): void {
-    this.#usedAtMs = this.#parts.clock.monotonic();
+    this.#usedAtMs = this.#options.clock.monotonic();
     this.#running ??= Promise.all([this.#repeat('renewing'), this.#repeat('taking'), this.#checkStores()]);
   }
 
   /** Something has changed: the next turn comes at once. */
   kick(): void {
     this.#isKicked = true;
-    this.#parts.changes.wakeAll();
+    this.#options.changes.wakeAll();
   }
 
   /** Resolves when nothing runs any more. `signal` must have aborted. */
@@ -106,7 +106,7 @@ export class Keeper {
   }
 
   async #repeat(task: 'renewing' | 'taking'): Promise<void> {
-    const { changes, signal, random, clock, sleeper, leaseMs } = this.#parts;
+    const { changes, signal, random, clock, sleeper, leaseMs } = this.#options;
     const isTaking = task === 'taking';
     for (let attempt = 0; !signal.aborted;) {
       if (isTaking) this.#isKicked = false;
@@ -124,7 +124,7 @@ export class Keeper {
   }
 
   async #checkStores(): Promise<void> {
-    const { reachability, log, signal, sleeper } = this.#parts;
+    const { reachability, log, signal, sleeper } = this.#options;
     for (let wasUnreachable = false; !signal.aborted; await sleeper.sleep(CHECK_MS, signal)) {
       reachability.check();
       const { fault } = reachability;
@@ -141,7 +141,7 @@ export class Keeper {
 
   /** Notes and logs how the work ends. */
   async #watch(task: Task, work: Promise<void>): Promise<void> {
-    const { log, signal, changes } = this.#parts;
+    const { log, signal, changes } = this.#options;
     const fault = await work.then(
       () => null,
       (thrown: unknown) => asFault(thrown),
@@ -157,13 +157,13 @@ export class Keeper {
    * LeaseWatch).
    */
   #restMs(beganAtMs: number): number {
-    const { clock, leaseMs, discovery } = this.#parts;
+    const { clock, leaseMs, discovery } = this.#options;
     const dueAtMs = Math.min(discovery.dueAtMs, beganAtMs + leaseMs / 2);
     return Math.max(1, Math.min(leaseMs / 3, dueAtMs - clock.monotonic()));
   }
 
   async #renew(): Promise<void> {
-    const { leases, table, log, reachability } = this.#parts;
+    const { leases, table, log, reachability } = this.#options;
     if (!this.#isIdle()) return leases.renew(reachability.fault === null);
     if (leases.held.size === 0) return;
     log.warn(
@@ -174,18 +174,18 @@ export class Keeper {
   }
 
   #isIdle(): boolean {
-    const { clock, leaseMs } = this.#parts;
+    const { clock, leaseMs } = this.#options;
     return clock.monotonic() - this.#usedAtMs > IDLE_LEASES * leaseMs;
   }
 
   async #turn(): Promise<void> {
     if (this.#isIdle()) return;
-    const { table, clock } = this.#parts;
+    const { table, clock } = this.#options;
     const askedAtMs = clock.monotonic();
     const rows = await table.rows();
     this.#share.see(rows, clock.monotonic());
     await this.#discover(rows);
-    const { followed } = this.#parts.discovery;
+    const { followed } = this.#options.discovery;
     const control = controlOf(rows.get(CONTROL_KEY));
     if (followed !== null && control?.label === followed.label)
       await this.#share.take(rows, control, followed, askedAtMs);
@@ -193,13 +193,13 @@ export class Keeper {
 
   /** Waits for the listing, but not for long: it continues in the background. */
   async #discover(rows: Map<string, LeaseRow>): Promise<void> {
-    const { sleeper, leaseMs } = this.#parts;
+    const { sleeper, leaseMs } = this.#options;
     this.#discovering ??= this.#watch('discovering', this.#look(rows)).finally(() => (this.#discovering = null));
     await withTimeout(sleeper, leaseMs / 3, this.#discovering);
   }
 
   async #look(rows: Map<string, LeaseRow>): Promise<void> {
-    const { discovery, censuses, leases, vanished } = this.#parts;
+    const { discovery, censuses, leases, vanished } = this.#options;
     const missed = [...leases.held.values()].filter(({ missing }) => missing !== null);
     if (missed.length > 0) discovery.hurry();
     const isListed = await discovery.look(rows);
@@ -215,7 +215,7 @@ export class Keeper {
   }
 }
 
-interface ShareParts {
+interface ShareOptions {
   readonly leases: WorkerLeases;
   readonly reachability: Reachability;
   readonly random: Random;
@@ -231,18 +231,18 @@ const TAKES_MAX = 16;
 
 /** Takes this worker's share of the readable shards, and of the census segments. */
 class Share {
-  readonly #parts: ShareParts;
+  readonly #options: ShareOptions;
   readonly #watch: LeaseWatch;
   shards = 0;
 
-  constructor(parts: ShareParts) {
-    this.#parts = parts;
-    this.#watch = new LeaseWatch((2 / 3) * parts.leaseMs);
+  constructor(options: ShareOptions) {
+    this.#options = options;
+    this.#watch = new LeaseWatch((2 / 3) * options.leaseMs);
   }
 
   /** `readAtMs` is when reading the rows had finished. */
   see(rows: Rows, readAtMs: number): void {
-    const { leases, reachability } = this.#parts;
+    const { leases, reachability } = this.#options;
     if (reachability.fault === null) return this.#watch.see(rows.values(), readAtMs);
     leases.dropTaken(rows);
     // The owners of shards may have the same outage. They get a whole lease after its end to renew them.
@@ -252,7 +252,7 @@ class Share {
 
   /** `askedAtMs` is when reading the rows began. */
   async take(rows: Rows, control: Control, followed: StreamListing, askedAtMs: number): Promise<void> {
-    const { leases, holdShard, holdSegment, reachability } = this.#parts;
+    const { leases, holdShard, holdSegment, reachability } = this.#options;
     const shards = shardRows(rows, followed.label);
     const readable = [...shards.values()].filter((row) => isReadable(row, followed.listing, shards));
     this.shards = readable.length;
@@ -277,7 +277,7 @@ class Share {
     askedAtMs: number,
     make: (row: LeaseRow, atMs: number) => ActiveLease,
   ): Promise<void> {
-    const { me, leases, random } = this.#parts;
+    const { me, leases, random } = this.#options;
     const byKey = new Map(rows.map((row) => [row.next.key, row]));
     const { take, steal } = planLeases(
       me,
@@ -293,7 +293,7 @@ class Share {
   }
 
   #seen({ key, owner }: LeaseRow, askedAtMs: number): SeenLease {
-    const { me, leases, leaseMs } = this.#parts;
+    const { me, leases, leaseMs } = this.#options;
     // The answer to an earlier take was lost: no other worker uses this name.
     const isForgotten = owner === me && !leases.held.has(key);
     return {

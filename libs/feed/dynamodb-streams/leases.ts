@@ -4,7 +4,7 @@ import { type LeaseRow, type LeaseTable, segmentState, SHARD_END } from './lease
 import type { LeaseEvent, StreamsMetrics } from './report.ts';
 import { ShardReader } from './shard.ts';
 
-export interface LeasesParts {
+export interface LeasesOptions {
   readonly table: LeaseTable;
   readonly clock: Clock;
   readonly log: Logger;
@@ -39,20 +39,20 @@ const WRITES_MAX = 16;
  */
 export class WorkerLeases {
   readonly held = new Map<string, ActiveLease>();
-  readonly #parts: LeasesParts;
+  readonly #options: LeasesOptions;
 
-  constructor(parts: LeasesParts) {
-    this.#parts = parts;
+  constructor(options: LeasesOptions) {
+    this.#options = options;
   }
 
   /** Whether the worker may read under it now. */
   isConfirmed({ confirmedAtMs }: ActiveLease): boolean {
-    return this.#parts.clock.monotonic() - confirmedAtMs < this.#parts.leaseMs;
+    return this.#options.clock.monotonic() - confirmedAtMs < this.#options.leaseMs;
   }
 
   /** Does nothing when another worker was faster. */
   async take({ seen, next, event, make }: Taking): Promise<void> {
-    const { table, clock, me, metrics } = this.#parts;
+    const { table, clock, me, metrics } = this.#options;
     const sentAtMs = clock.monotonic();
     const counters = { counter: next.counter + 1, epoch: next.epoch + 1, switches: next.switches + 1 };
     const row = { ...next, ...counters, owner: me };
@@ -69,9 +69,9 @@ export class WorkerLeases {
    */
   async renew(keepsShards: boolean): Promise<void> {
     let fault: Fault | null = null;
-    const nowMs = this.#parts.clock.monotonic();
+    const nowMs = this.#options.clock.monotonic();
     const kept = [...this.held.values()].filter(({ isSegment }) => keepsShards || isSegment);
-    const due = kept.filter((hold) => hold.isUnstored || nowMs - hold.confirmedAtMs >= this.#parts.leaseMs / 6);
+    const due = kept.filter((hold) => hold.isUnstored || nowMs - hold.confirmedAtMs >= this.#options.leaseMs / 6);
     await mapConcurrent(due, WRITES_MAX, async (hold) => {
       await this.store(hold).catch((thrown: unknown) => (fault ??= asFault(thrown)));
     });
@@ -90,8 +90,8 @@ export class WorkerLeases {
   store(hold: ActiveLease): Promise<void> {
     return hold.write(async () => {
       if (hold.isOver) return;
-      if (hold.isEnded) return this.#release(hold, this.#parts.table);
-      const { table, clock } = this.#parts;
+      if (hold.isEnded) return this.#release(hold, this.#options.table);
+      const { table, clock } = this.#options;
       const sentAtMs = clock.monotonic();
       const { row, safe } = hold;
       const switches = safe === row.checkpoint ? row.switches : 0;
@@ -132,12 +132,12 @@ export class WorkerLeases {
     hold.stop.abort();
     this.held.delete(hold.row.key);
     this.#report(event, hold, reason);
-    this.#parts.metrics.held(this.#count(false), this.#count(true));
-    this.#parts.over(hold, event === 'released' && hold.isEnded);
+    this.#options.metrics.held(this.#count(false), this.#count(true));
+    this.#options.over(hold, event === 'released' && hold.isEnded);
   }
 
   #report(event: LeaseEvent, { row }: ActiveLease, reason?: string): void {
-    const { log, metrics } = this.#parts;
+    const { log, metrics } = this.#options;
     metrics.lease(event);
     const fields = { lease: row.key, event, epoch: row.epoch, checkpoint: row.checkpoint, switches: row.switches };
     if (event === 'lost') log.warn({ ...fields, reason }, 'a lease was lost');

@@ -4,7 +4,7 @@ import { type Clock, Fault, StoreWatch } from '@tidemark/kernel';
 import type { StreamListing } from './discovery.ts';
 import type { StreamsClient } from './shard.ts';
 
-export interface ReachabilityParts {
+export interface ReachabilityOptions {
   readonly streams: StreamsClient;
   readonly pingViews: () => Promise<void>;
   readonly followed: () => StreamListing | null;
@@ -19,15 +19,15 @@ export interface ReachabilityParts {
 export class Reachability {
   /** The client for reading shards, whose responses make pings unnecessary. Throttling is a response too. */
   readonly streams: StreamsClient;
-  readonly #parts: ReachabilityParts;
+  readonly #options: ReachabilityOptions;
   readonly #streams: StoreWatch;
   readonly #views: StoreWatch;
 
-  constructor(parts: ReachabilityParts) {
-    this.#parts = parts;
-    this.#streams = new StoreWatch(() => this.#pingStreams(), parts.clock);
-    this.#views = new StoreWatch(parts.pingViews, parts.clock);
-    this.streams = { send: (command, options) => this.#observe(parts.streams.send(command, options)) };
+  constructor(dependencies: ReachabilityOptions) {
+    this.#options = dependencies;
+    this.#streams = new StoreWatch(() => this.#pingStreams(), dependencies.clock);
+    this.#views = new StoreWatch(dependencies.pingViews, dependencies.clock);
+    this.streams = { send: (command, options) => this.#observe(dependencies.streams.send(command, options)) };
   }
 
   /** Names what is unreachable, or is null if nothing is. */
@@ -44,7 +44,7 @@ export class Reachability {
 
   /** A listing would count against a low rate limit that all workers share. */
   async #pingStreams(): Promise<void> {
-    const followed = this.#parts.followed();
+    const followed = this.#options.followed();
     const [ShardId] = followed?.listing.keys() ?? [];
     if (followed === null || ShardId === undefined) return;
     const command = new GetShardIteratorCommand({
@@ -52,7 +52,7 @@ export class Reachability {
       ShardId,
       ShardIteratorType: 'TRIM_HORIZON',
     });
-    await this.streams.send(command, { abortSignal: this.#parts.signal });
+    await this.streams.send(command, { abortSignal: this.#options.signal });
   }
 
   async #observe<T>(call: Promise<T>): Promise<T> {

@@ -30,7 +30,7 @@ export interface StreamsClient {
   ): Promise<Output>;
 }
 
-export interface ShardParts {
+export interface ShardOptions {
   readonly streams: StreamsClient;
   readonly clock: Clock;
   readonly random: Random;
@@ -68,7 +68,7 @@ const LOG_OLD_EVERY_MS = 600_000;
  * census is requested before anything else is read.
  */
 export class ShardReader {
-  readonly #parts: ShardParts;
+  readonly #options: ShardOptions;
   readonly #arn: string;
   readonly #shardId: string;
   /** The last record that was read, or TRIM_HORIZON. */
@@ -86,14 +86,14 @@ export class ShardReader {
   /** The last call did not find the shard. The next listing shows whether it is gone. */
   isMissing = false;
 
-  constructor(parts: ShardParts, arn: string, shardId: string, { checkpoint, readAtMs }: LeaseRow) {
-    this.#parts = parts;
+  constructor(options: ShardOptions, arn: string, shardId: string, { checkpoint, readAtMs }: LeaseRow) {
+    this.#options = options;
     this.#arn = arn;
     this.#shardId = shardId;
     this.#at = checkpoint;
     this.readAtMs = readAtMs;
-    this.#pollMs = parts.pollMsMin;
-    this.dueAtMs = parts.clock.monotonic();
+    this.#pollMs = options.pollMsMin;
+    this.dueAtMs = options.clock.monotonic();
   }
 
   /**
@@ -109,7 +109,7 @@ export class ShardReader {
       this.#isCensusRequested = false;
       const page = readPage(Records);
       this.#count(page);
-      if (this.#at === TRIM_HORIZON) this.readAtMs = this.#parts.clock.now();
+      if (this.#at === TRIM_HORIZON) this.readAtMs = this.#options.clock.now();
       this.#at = page.last ?? this.#at;
       this.#iterator = NextShardIterator ?? null;
       if (this.#iterator === null) return this.#end(page.changes, 'ended');
@@ -122,7 +122,7 @@ export class ShardReader {
 
   /** The shard is no longer listed and cannot be read. */
   async vanished(): Promise<ShardStep> {
-    await this.#parts.lost(`shard ${this.#shardId} is gone`);
+    await this.#options.lost(`shard ${this.#shardId} is gone`);
     return this.#end([], 'vanished');
   }
 
@@ -134,34 +134,34 @@ export class ShardReader {
         ? { ShardIteratorType: 'TRIM_HORIZON' as const }
         : { ShardIteratorType: 'AFTER_SEQUENCE_NUMBER' as const, SequenceNumber: this.#at };
     const command = new GetShardIteratorCommand({ StreamArn: this.#arn, ShardId: this.#shardId, ...from });
-    const { ShardIterator } = await this.#parts.streams.send(command, { abortSignal: signal });
+    const { ShardIterator } = await this.#options.streams.send(command, { abortSignal: signal });
     return ShardIterator ?? null;
   }
 
   /** Reading from the oldest record does not report older ones that were trimmed. */
   async #checkTrimmed(): Promise<void> {
-    const nowMs = this.#parts.clock.now();
+    const nowMs = this.#options.clock.now();
     if (Math.abs(nowMs - this.readAtMs) < KEPT_MS) return;
-    await this.#parts.lost(`shard ${this.#shardId} was not read for too long`);
+    await this.#options.lost(`shard ${this.#shardId} was not read for too long`);
     this.readAtMs = nowMs;
   }
 
   #page(ShardIterator: string, signal: AbortSignal) {
-    this.#parts.metrics.call();
+    this.#options.metrics.call();
     const command = new GetRecordsCommand({ ShardIterator, Limit: RECORDS_MAX });
-    return this.#parts.streams.send(command, { abortSignal: signal });
+    return this.#options.streams.send(command, { abortSignal: signal });
   }
 
   #end(changes: readonly FeedChange[], event: 'ended' | 'vanished'): ShardStep {
     this.dueAtMs = Infinity;
     this.isMissing = false;
-    this.#parts.metrics.shard(event);
+    this.#options.metrics.shard(event);
     return { changes, progress: SHARD_END };
   }
 
   /** After a full page there is more to read at once; after an empty one the wait doubles. */
   #rest(records: number): void {
-    const { clock, pollMsMin, pollMsMax } = this.#parts;
+    const { clock, pollMsMin, pollMsMax } = this.#options;
     this.#pollMs = records > 0 ? pollMsMin : Math.min(2 * this.#pollMs, pollMsMax);
     this.dueAtMs = clock.monotonic() + (records >= RECORDS_MAX ? 0 : this.#pollMs);
   }
@@ -170,7 +170,7 @@ export class ShardReader {
     const isOpening = this.#iterator === null;
     this.#iterator = null;
     this.#backOff();
-    const { metrics } = this.#parts;
+    const { metrics } = this.#options;
     switch (nameOf(thrown)) {
       case 'ExpiredIteratorException':
         metrics.shard('iterator_expired');
@@ -192,8 +192,8 @@ export class ShardReader {
   }
 
   async #trimmed(): Promise<ShardStep> {
-    if (!this.#isCensusRequested) await this.#parts.lost(`shard ${this.#shardId} is trimmed behind ${this.#at}`);
-    this.#parts.metrics.shard('trimmed');
+    if (!this.#isCensusRequested) await this.#options.lost(`shard ${this.#shardId} is trimmed behind ${this.#at}`);
+    this.#options.metrics.shard('trimmed');
     this.#isCensusRequested = true;
     // If it is trimmed at its very start, it may be gone altogether.
     this.isMissing = this.#at === TRIM_HORIZON;
@@ -203,14 +203,14 @@ export class ShardReader {
 
   /** The first retry comes at once. */
   #backOff(): void {
-    const { clock, random } = this.#parts;
+    const { clock, random } = this.#options;
     const waitMs = this.#attempt === 0 ? 0 : backoffMs(this.#attempt - 1, RETRY, random);
     this.#attempt++;
     this.dueAtMs = clock.monotonic() + waitMs;
   }
 
   #count({ kinds, madeAtMs }: ShardPage): void {
-    const { metrics, clock, log } = this.#parts;
+    const { metrics, clock, log } = this.#options;
     for (const [kind, count] of kinds) metrics.records(kind, count);
     // After an empty page nothing is known to be unread.
     const ageMs = madeAtMs === null ? 0 : Math.max(0, clock.now() - madeAtMs);

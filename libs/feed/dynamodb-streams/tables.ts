@@ -69,7 +69,7 @@ export async function enableStream(client: DynamoClient, table: string, sleeper:
   await waitForTable(client, table, sleeper, isOn);
 }
 
-export interface FeedProbeParts extends ProbeWaits {
+export interface FeedProbeOptions extends ProbeWaits {
   readonly client: DynamoClient;
   readonly streams: StreamsClient;
   readonly opsTable: string;
@@ -82,31 +82,31 @@ export interface FeedProbeParts extends ProbeWaits {
  * Throws `misconfigured` unless a worker can follow these tables: see probeTable. The ops table must have a stream, and
  * the fold's name must not be that of a fold of another table. Writes nothing.
  */
-export async function probe(parts: FeedProbeParts): Promise<void> {
-  refuseProblems([...(await opsProblems(parts)), ...(await leasesProblems(parts))]);
+export async function probe(options: FeedProbeOptions): Promise<void> {
+  refuseProblems([...(await opsProblems(options)), ...(await leasesProblems(options))]);
 }
 
-async function opsProblems(parts: FeedProbeParts): Promise<readonly string[]> {
+async function opsProblems(options: FeedProbeOptions): Promise<readonly string[]> {
   const setting = 'FOLD_OPS_TABLE';
-  const definition = tableDefinition(parts.opsTable, OPS_KEY);
-  const { problems, table } = await probeTable(parts, { setting, definition, rights: OPS_RIGHTS });
+  const definition = tableDefinition(options.opsTable, OPS_KEY);
+  const { problems, table } = await probeTable(options, { setting, definition, rights: OPS_RIGHTS });
   if (table === null) return problems;
   const { LatestStreamArn: arn, StreamSpecification } = table;
   if (arn === undefined || StreamSpecification?.StreamEnabled !== true) {
-    const what = `the table "${parts.opsTable}" has no stream: enable DynamoDB Streams, with any view type`;
+    const what = `the table "${options.opsTable}" has no stream: enable DynamoDB Streams, with any view type`;
     return [...problems, `${setting}: ${what}`];
   }
-  const missing = await missingRights(parts, `the stream "${arn}"`, streamRights(parts.streams, arn));
+  const missing = await missingRights(options, `the stream "${arn}"`, streamRights(options.streams, arn));
   return [...problems, ...missing.map((problem) => `${setting}: ${problem}`)];
 }
 
-async function leasesProblems(parts: FeedProbeParts): Promise<readonly string[]> {
-  const { client, leasesTable: table, opsTable, name } = parts;
+async function leasesProblems(options: FeedProbeOptions): Promise<readonly string[]> {
+  const { client, leasesTable: table, opsTable, name } = options;
   const leases = { setting: 'FOLD_LEASES_TABLE', definition: leasesTable(table), rights: LEASES_RIGHTS };
-  const { problems } = await probeTable(parts, leases);
+  const { problems } = await probeTable(options, leases);
   if (problems.length > 0) return problems;
   const control = () => new LeaseTable(client, table, name).row(CONTROL_KEY);
-  const row = await retryThrottled(parts, `the table "${table}"`, control);
+  const row = await retryThrottled(options, `the table "${table}"`, control);
   const followed = controlOf(row ?? undefined)?.opsTable ?? opsTable;
   return followed === opsTable ? [] : [otherTable(name, followed, opsTable)];
 }

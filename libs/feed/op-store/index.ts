@@ -53,7 +53,7 @@ async function watchesOf(bells: readonly WatchAppends[], ring: () => void): Prom
   return watches;
 }
 
-type Parts = Required<Omit<OpStoreFeedOptions, 'bells'>> & {
+type Options = Required<Omit<OpStoreFeedOptions, 'bells'>> & {
   readonly appends: WaitQueue;
   readonly watches: readonly Watch[];
 };
@@ -68,13 +68,13 @@ type Parts = Required<Omit<OpStoreFeedOptions, 'bells'>> & {
  * means nothing to a server that took over.
  */
 class OpStoreFeed implements Feed {
-  readonly #options: Parts;
+  readonly #options: Options;
   #position: string | null = null;
   /** The count of notifications before the last poll, if that poll took all changes and others will be notified. */
   #drainedAt: number | null = null;
   #closed = false;
 
-  constructor(options: Parts) {
+  constructor(options: Options) {
     this.#options = options;
   }
 

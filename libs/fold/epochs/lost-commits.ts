@@ -8,7 +8,7 @@ import type { OpStore } from '@tidemark/op-store';
 import { awaitsTimeline, noteLogEnd, noteLostCommits, type StoredMark, type Views } from '@tidemark/views';
 import type { QueryWarning } from '@tidemark/wire';
 
-export interface LossParts {
+export interface LossOptions {
   readonly opStore: OpStore;
   readonly timelines?: { readonly base: bigint; refresh(): Promise<void> } | undefined;
   readonly views: Views;
@@ -25,8 +25,8 @@ export interface ComparedMark {
 }
 
 /** Compares a shown mark, which was just read, with the head of its stream. */
-export async function compareWithLog(parts: LossParts, stream: string, mark: StoredMark): Promise<ComparedMark> {
-  const { opStore, timelines, views, log } = parts;
+export async function compareWithLog(options: LossOptions, stream: string, mark: StoredMark): Promise<ComparedMark> {
+  const { opStore, timelines, views, log } = options;
   const { foldedThrough } = mark.watermark;
   const head = foldedThrough === 0n ? 0n : await opStore.head(stream);
   if (head >= foldedThrough) return { mark, log: 'whole' };
@@ -54,7 +54,7 @@ async function mayBeEmpty(opStore: OpStore): Promise<boolean> {
  * alone must not end the warning. An erasure does end it.
  */
 export async function inheritLostCommits(
-  { views, timelines }: Pick<LossParts, 'views' | 'timelines'>,
+  { views, timelines }: Pick<LossOptions, 'views' | 'timelines'>,
   stream: string,
   build: StoredMark,
 ): Promise<void> {

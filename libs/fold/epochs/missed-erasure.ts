@@ -3,7 +3,7 @@ import type { StoredMark } from '@tidemark/views';
 import { erasedThrough } from './epoch-step.ts';
 import type { FoldTimelines } from './restores.ts';
 
-export interface ErasureParts {
+export interface ErasureOptions {
   readonly opStore: Pick<OpStore, 'floor'>;
   readonly timelines?: FoldTimelines | undefined;
 }
@@ -16,7 +16,7 @@ export interface MissedErasure {
 
 /** Returns the last erasure of the log if the epoch begins before its end. Most calls read only the floor. */
 export async function missedErasure(
-  { opStore, timelines }: ErasureParts,
+  { opStore, timelines }: ErasureOptions,
   stream: string,
   mark: StoredMark | null,
 ): Promise<MissedErasure | null> {

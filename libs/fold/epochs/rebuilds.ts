@@ -8,11 +8,11 @@ import { shownRevisions, haveSameTotals, revisionOf, withRevision, definitionIn 
 import { describeVoids } from '../totals/void-warnings.ts';
 import type { FoldMetrics } from '../report.ts';
 import { type EpochFacts, type EpochStep, type StartReason, isRebuildable, nextEpochStep } from './epoch-step.ts';
-import { inheritLostCommits, type LossParts } from './lost-commits.ts';
+import { inheritLostCommits, type LossOptions } from './lost-commits.ts';
 import { SwitchGate, type SwitchGateOptions } from './switch-gate.ts';
 
 export interface RebuildsOptions extends SwitchGateOptions {
-  readonly timelines?: LossParts['timelines'];
+  readonly timelines?: LossOptions['timelines'];
   readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly metrics: Pick<FoldMetrics, 'epoch'>;
 }

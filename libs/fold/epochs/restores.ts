@@ -18,7 +18,7 @@ export interface FoldTimelines {
   erasure?(stream: string): Promise<Pick<StreamLifetime, 'erasedThrough' | 'erasedAgainThrough'>>;
 }
 
-export interface RestoreParts {
+export interface RestoreOptions {
   readonly timelines?: FoldTimelines | undefined;
   readonly opStore: OpStore;
   readonly views: Views;
@@ -37,12 +37,12 @@ const HOLES_MAX = 25;
  * first, so a mark above a jump needs no further comparison. Throws SearchPending if the comparison takes more turns.
  */
 export async function crossJumps(
-  parts: RestoreParts,
+  options: RestoreOptions,
   stream: string,
   mark: StoredMark,
   missing: readonly SeqRange[],
 ): Promise<SeqRange[]> {
-  const { timelines, searches, rebuilds, saver, log } = parts;
+  const { timelines, searches, rebuilds, saver, log } = options;
   if (timelines === undefined || missing.length === 0) return [];
   await timelines.refresh();
   const { foldedThrough, ahead } = mark.watermark;

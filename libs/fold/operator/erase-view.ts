@@ -3,7 +3,7 @@ import type { OpStore } from '@tidemark/op-store';
 import type { Views } from '@tidemark/views';
 import type { Rebuilds } from '../epochs/rebuilds.ts';
 
-export interface EraseViewParts {
+export interface EraseViewOptions {
   readonly opStore: Pick<OpStore, 'floor' | 'head' | 'readAhead'>;
   readonly views: Views;
   readonly rebuilds: Rebuilds;
@@ -40,13 +40,13 @@ const CALL_MS = 250;
  * was not erased like that.
  */
 export async function eraseView(
-  parts: EraseViewParts,
+  options: EraseViewOptions,
   asked: ReadonlyMap<string, bigint | null>,
 ): Promise<ViewErasure> {
-  const { views, rebuilds, clock, worker } = parts;
+  const { views, rebuilds, clock, worker } = options;
   const floors = new Map<string, bigint>();
   const isErased = [...asked.values()].some(Boolean);
-  for (const [stream, seq] of asked) floors.set(stream, await erasureOfLog(parts, stream, seq, isErased));
+  for (const [stream, seq] of asked) floors.set(stream, await erasureOfLog(options, stream, seq, isErased));
   const [through = 0n] = floors.values();
   let isShown = true;
   for (const [stream, floor] of floors) {
@@ -69,7 +69,7 @@ export async function eraseView(
 
 /** The seq through which the log was erased, or 0 if it has never had an op. */
 async function erasureOfLog(
-  { opStore, views }: EraseViewParts,
+  { opStore, views }: EraseViewOptions,
   stream: string,
   asked: bigint | null,
   isErased: boolean,

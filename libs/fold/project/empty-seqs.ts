@@ -5,31 +5,31 @@
  */
 import type { SeqRange, StoredMark } from '@tidemark/views';
 import { parsePartitionName, parseStreamName } from '@tidemark/wire';
-import type { RestoreParts } from '../epochs/restores.ts';
+import type { RestoreOptions } from '../epochs/restores.ts';
 import type { EmptySeqs } from '../epochs/mark-saver.ts';
 import { holds, joined, without } from '../watermark/seq-ranges.ts';
 
-type Parts = Pick<RestoreParts, 'opStore' | 'views' | 'timelines'>;
+type Options = Pick<RestoreOptions, 'opStore' | 'views' | 'timelines'>;
 
 /** Classifies the seqs without an op that `mark` is about to pass. */
 export async function classifyEmptySeqs(
-  parts: Parts,
+  options: Options,
   stream: string,
   mark: StoredMark,
   { burned, jumps }: { readonly burned: readonly SeqRange[]; readonly jumps: readonly SeqRange[] },
 ): Promise<EmptySeqs> {
   if (burned.length + jumps.length === 0 || !canHaveTotals(stream)) return { unused: burned };
-  const shown = await parts.views.mark(stream);
+  const shown = await options.views.mark(stream);
   if (shown === null || shown.epoch >= mark.epoch) return { unused: burned, jumps };
-  const empty = joined([...burned, ...(await addedToJumps(parts, stream, shown, jumps))]);
+  const empty = joined([...burned, ...(await addedToJumps(options, stream, shown, jumps))]);
   const used = without(empty, without(empty, usedSeqsOf(shown)));
-  const vanished = used[0] ? without(used, await tornSeqs(parts, stream, used[0].from)) : [];
+  const vanished = used[0] ? without(used, await tornSeqs(options, stream, used[0].from)) : [];
   return { unused: without(burned, vanished), vanished, jumps: without(jumps, vanished) };
 }
 
 /** A jump begins after the last stored op of its timeline, so it grows if that op vanishes. */
 async function addedToJumps(
-  { opStore, timelines }: Parts,
+  { opStore, timelines }: Options,
   stream: string,
   { watermark, notes }: StoredMark,
   jumps: readonly SeqRange[],
@@ -42,7 +42,7 @@ async function addedToJumps(
 }
 
 /** A backup can split a transaction. Such ops are lost with the restore, and get new seqs when they are resent. */
-async function tornSeqs({ timelines }: Parts, stream: string, after: bigint): Promise<SeqRange[]> {
+async function tornSeqs({ timelines }: Options, stream: string, after: bigint): Promise<SeqRange[]> {
   const torn: SeqRange[] = [];
   for (const [start] of (await timelines?.jumps(stream, after)) ?? []) {
     const holes = (await timelines?.holes?.(stream, start - 1n)) ?? [];

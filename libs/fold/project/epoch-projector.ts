@@ -3,10 +3,10 @@ import type { ReadPage } from '@tidemark/op-store';
 import type { StoredMark } from '@tidemark/views';
 import { SearchPending } from '../epochs/row-searches.ts';
 import { HoleProjector, OPS_REMOVED, PAGE_BYTES_MAX, type FoldStep } from './holes.ts';
-import { PageRun, type PageRunParts, type PausedRuns } from './page-run.ts';
+import { PageRun, type PageRunOptions, type PausedRuns } from './page-run.ts';
 import { raiseFloor } from '../watermark/watermark.ts';
 
-export interface EpochProjectorParts extends PageRunParts {
+export interface EpochProjectorOptions extends PageRunOptions {
   readonly paused: PausedRuns;
   /** Called after each page; lets other work of the process run. */
   readonly yieldNow: () => Promise<void>;
@@ -50,19 +50,19 @@ export interface EpochProgress {
  * effect.
  */
 export class EpochProjector {
-  readonly #parts: EpochProjectorParts;
+  readonly #options: EpochProjectorOptions;
   readonly #holes: HoleProjector;
 
-  constructor(parts: EpochProjectorParts) {
-    this.#parts = parts;
-    this.#holes = new HoleProjector(parts);
+  constructor(options: EpochProjectorOptions) {
+    this.#options = options;
+    this.#holes = new HoleProjector(options);
   }
 
   /** Throws what the stores throw; the next turn continues at the mark that was saved last. */
   async advance(stream: string, from: StoredMark, turn: EpochTurn): Promise<EpochProgress> {
-    const { clock, paused, searches } = this.#parts;
+    const { clock, paused, searches } = this.#options;
     if (await searches.advance(stream, from)) {
-      await this.#parts.yieldNow();
+      await this.#options.yieldNow();
       return { kind: 'more', mark: from, ops: 0 };
     }
     const endsAtMs = clock.monotonic() + TURN_MS;
@@ -91,7 +91,7 @@ export class EpochProjector {
         mark = step.mark;
         ops += step.ops;
       }
-      await this.#parts.yieldNow();
+      await this.#options.yieldNow();
     }
   }
 
@@ -103,7 +103,7 @@ export class EpochProjector {
     try {
       const page = ahead.length === 0 || hasMoved ? await this.#readPage(stream, foldedThrough, turn) : null;
       if (page === null) return await this.#holes.step(stream, mark, turn.holes);
-      const run = new PageRun(this.#parts, stream, mark, turn.head);
+      const run = new PageRun(this.#options, stream, mark, turn.head);
       await run.add(page);
       return await endOf(run);
     } catch (thrown) {
@@ -126,7 +126,7 @@ export class EpochProjector {
 
   /** Returns null if the next seq is missing or unreadable, or there is none. */
   async #readPage(stream: string, after: bigint, turn: EpochTurn): Promise<ReadPage | null> {
-    const { opStore, pageOpsMax } = this.#parts;
+    const { opStore, pageOpsMax } = this.#options;
     try {
       const page = await opStore.read(stream, after, turn.pageOpsMax ?? pageOpsMax, PAGE_BYTES_MAX);
       return page.next > after ? page : null;
@@ -142,7 +142,7 @@ export class EpochProjector {
    * the mark passes them.
    */
   async #raiseFloor(stream: string, mark: StoredMark, thrown: Fault): Promise<FoldStep> {
-    const { opStore, saver, count, log } = this.#parts;
+    const { opStore, saver, count, log } = this.#options;
     // The log may have given up several ranges. The fault names the end of the first, and the ops between them are
     // folded.
     const floor = 'floor' in thrown && typeof thrown.floor === 'bigint' ? thrown.floor : await opStore.floor(stream);
@@ -157,7 +157,7 @@ export class EpochProjector {
 
   async #isHeld(stream: string, { watermark }: StoredMark): Promise<boolean> {
     if (watermark.ahead.length > 0) return true;
-    return (await this.#parts.opStore.head(stream)) > watermark.foldedThrough;
+    return (await this.#options.opStore.head(stream)) > watermark.foldedThrough;
   }
 }
 

@@ -6,12 +6,12 @@ import { classifyEmptySeqs } from './empty-seqs.ts';
 import type { EmptySeqs, Uncovered } from '../epochs/mark-saver.ts';
 import type { OpCounts, OpProjector } from './op-projector.ts';
 import type { SeqEnd } from '../report.ts';
-import { crossJumps, type RestoreParts } from '../epochs/restores.ts';
+import { crossJumps, type RestoreOptions } from '../epochs/restores.ts';
 import { countOf, holds, joined, runsOf, without } from '../watermark/seq-ranges.ts';
 import { cover, coverAll, extendToHead, skip, topOf, withFloor } from '../watermark/watermark.ts';
 
 /** What every step of folding an epoch needs. */
-export interface StepParts extends RestoreParts {
+export interface ProjectionStepOptions extends RestoreOptions {
   readonly ops: OpProjector;
   readonly clock: Clock;
   readonly count: StepCounts;
@@ -64,10 +64,10 @@ interface Unsaved {
  * The mark is saved before any hole is closed, so a failure there delays no op.
  */
 export class HoleProjector {
-  readonly #parts: StepParts;
+  readonly #options: ProjectionStepOptions;
 
-  constructor(parts: StepParts) {
-    this.#parts = parts;
+  constructor(options: ProjectionStepOptions) {
+    this.#options = options;
   }
 
   /**
@@ -75,7 +75,7 @@ export class HoleProjector {
    * are read.
    */
   async step(stream: string, mark: StoredMark, holes: { readonly attempt: number } | null): Promise<FoldStep> {
-    const startedAtMs = this.#parts.clock.now();
+    const startedAtMs = this.#options.clock.now();
     const unsaved: Unsaved = { state: mark.watermark, uncovered: [], late: [], onSaved: [] };
     const read: SeqRange[] = [];
     let ops = 0;
@@ -109,7 +109,7 @@ export class HoleProjector {
       unsaved.late.push(...late.map(({ seq }) => seq));
       for (const run of runsOf(late.map(({ seq }) => seq)))
         this.#warn(stream, mark, run, 'late: ops arrived after the grace period had passed them; they are folded now');
-      unsaved.onSaved.push(() => this.#parts.count.seqs('late', BigInt(late.length)));
+      unsaved.onSaved.push(() => this.#options.count.seqs('late', BigInt(late.length)));
       ops += late.length;
     }
     return { mark: await this.#save(stream, mark, unsaved), ops };
@@ -117,7 +117,7 @@ export class HoleProjector {
 
   /** The ops of the range, and how much of it was read: nothing but these ops is there. */
   async #read(stream: string, { from, to }: SeqRange, bytesMax: number) {
-    const { opStore, pageOpsMax } = this.#parts;
+    const { opStore, pageOpsMax } = this.#options;
     const size = to - from + 1n;
     const limit = size < BigInt(pageOpsMax) ? Number(size) : pageOpsMax;
     const seen = await opStore.readAhead(stream, from - 1n, limit, bytesMax);
@@ -138,7 +138,7 @@ export class HoleProjector {
   }
 
   #fitting(stream: string, state: WatermarkState, ops: readonly SeenOp[]): readonly SeenOp[] {
-    const { rangesMax, count, log } = this.#parts;
+    const { rangesMax, count, log } = this.#options;
     const runs = runsOf(ops.map(({ seq }) => seq));
     if (state.ahead.length + runs.length <= rangesMax) return ops;
     let through = 0n;
@@ -159,7 +159,7 @@ export class HoleProjector {
   }
 
   async #fold(stream: string, mark: StoredMark, ops: readonly SeenOp[], unsaved: Unsaved): Promise<void> {
-    const { ops: projector, count, clock } = this.#parts;
+    const { ops: projector, count, clock } = this.#options;
     const counts = await projector.fold(stream, mark, ops);
     unsaved.uncovered.push(...counts.uncovered);
     unsaved.onSaved.push(() => count.ops(counts));
@@ -169,8 +169,8 @@ export class HoleProjector {
   #backfilled(stream: string, { epoch }: StoredMark, ops: readonly SeenOp[], { onSaved }: Unsaved): void {
     const [first, last] = [ops[0]!, ops.at(-1)!];
     const fields = { stream, epoch, from: String(first.seq), to: String(last.seq), ops: ops.length };
-    this.#parts.log.info(fields, 'backfilled: missing ops arrived');
-    onSaved.push(() => this.#parts.count.seqs('backfilled', BigInt(ops.length)));
+    this.#options.log.info(fields, 'backfilled: missing ops arrived');
+    onSaved.push(() => this.#options.count.seqs('backfilled', BigInt(ops.length)));
   }
 
   async #save(
@@ -179,7 +179,7 @@ export class HoleProjector {
     { state, uncovered, late, onSaved }: Unsaved,
   ): Promise<StoredMark | null> {
     const saved =
-      state === mark.watermark ? mark : await this.#parts.saver.save(stream, mark, state, { uncovered, late });
+      state === mark.watermark ? mark : await this.#options.saver.save(stream, mark, state, { uncovered, late });
     for (const count of onSaved) count();
     return saved;
   }
@@ -195,9 +195,9 @@ export class HoleProjector {
     read: readonly SeqRange[],
     startedAtMs: number,
   ): Promise<StoredMark | null> {
-    const { saver, count, clock } = this.#parts;
+    const { saver, count, clock } = this.#options;
     const burned = await this.#burned(stream, mark, read);
-    const missing = await passMissing(this.#parts, stream, mark, burned);
+    const missing = await passMissing(this.#options, stream, mark, burned);
     const proved = withFloor(coverAll(mark.watermark, [...burned, ...missing.jumps], clock.now()), missing.floor);
     const { state: sighted, expired } = await this.#expired(stream, proved, read, startedAtMs);
     let state = sighted;
@@ -215,7 +215,7 @@ export class HoleProjector {
     }
     for (const range of forgotten)
       this.#warn(stream, mark, range, 'too many skipped seqs: late ops in this range will not be noticed');
-    state = coverAll(state, await crossJumps(this.#parts, stream, mark, expired), clock.now());
+    state = coverAll(state, await crossJumps(this.#options, stream, mark, expired), clock.now());
     if (state === mark.watermark) return mark;
     const saved = await saver.save(stream, mark, state, { empty: [missing.empty, { unused: expired }] });
     missing.count();
@@ -235,7 +235,7 @@ export class HoleProjector {
       return hole ? [hole.from] : from > topOf(watermark) && watermark.ahead.length === 0 ? [from] : [];
     });
     for (const from of new Set(starts)) {
-      const through = await this.#parts.opStore.burnedThrough(stream, from - 1n);
+      const through = await this.#options.opStore.burnedThrough(stream, from - 1n);
       if (through >= from) burned.push({ from, to: through });
     }
     return joined(burned);
@@ -251,7 +251,7 @@ export class HoleProjector {
     read: readonly SeqRange[],
     startedAtMs: number,
   ): Promise<{ readonly state: WatermarkState; readonly expired: readonly Hole[] }> {
-    const { opStore, clock, legacyGraceMs } = this.#parts;
+    const { opStore, clock, legacyGraceMs } = this.#options;
     if (legacyGraceMs <= 0) return { state, expired: [] };
     const head = await opStore.head(stream);
     const sighted = extendToHead(state, head, clock.now());
@@ -261,7 +261,7 @@ export class HoleProjector {
   }
 
   #warn(stream: string, { epoch }: StoredMark, { from, to }: SeqRange, message: string): void {
-    this.#parts.log.warn({ stream, epoch, from: String(from), to: String(to) }, message);
+    this.#options.log.warn({ stream, epoch, from: String(from), to: String(to) }, message);
   }
 }
 
@@ -288,7 +288,7 @@ export function someSkipped({ skipped }: WatermarkState, named: bigint, round: n
  * folded.
  */
 export async function passMissing(
-  parts: StepParts,
+  options: ProjectionStepOptions,
   stream: string,
   mark: StoredMark,
   passed: readonly SeqRange[],
@@ -301,9 +301,9 @@ export async function passMissing(
   /** Call this after the mark is saved. */
   readonly count: () => void;
 }> {
-  const { opStore, log, count } = parts;
+  const { opStore, log, count } = options;
   const { epoch } = mark;
-  const jumps = await crossJumps(parts, stream, mark, passed);
+  const jumps = await crossJumps(options, stream, mark, passed);
   const missing = without(passed, jumps);
   const floor = missing.length === 0 ? 0n : await opStore.floor(stream);
   const burned = without(missing, [{ from: 1n, to: floor }]);
@@ -317,7 +317,7 @@ export async function passMissing(
   return {
     floor: truncated.at(-1)?.to ?? 0n,
     jumps,
-    empty: await classifyEmptySeqs(parts, stream, mark, { burned, jumps }),
+    empty: await classifyEmptySeqs(options, stream, mark, { burned, jumps }),
     count() {
       count.seqs('burned', countOf(burned));
       count.seqs('truncated', countOf(truncated));

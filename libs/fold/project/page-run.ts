@@ -2,13 +2,13 @@ import type { ReadPage } from '@tidemark/op-store';
 import type { StoredMark, WatermarkState } from '@tidemark/views';
 import type { Tracer } from '@tidemark/kernel';
 import { traceparentsOf } from '@tidemark/wire';
-import { type FoldStep, type StepParts, passMissing } from './holes.ts';
+import { type FoldStep, type ProjectionStepOptions, passMissing } from './holes.ts';
 import type { EmptySeqs, Uncovered } from '../epochs/mark-saver.ts';
 import { runsOf, without } from '../watermark/seq-ranges.ts';
 import type { Counting, TotalsProjector } from '../totals/totals-projector.ts';
 import { coverAll, unknownOf, withFloor } from '../watermark/watermark.ts';
 
-export interface PageRunParts extends StepParts {
+export interface PageRunOptions extends ProjectionStepOptions {
   readonly totals: TotalsProjector;
   readonly tracer: Tracer;
 }
@@ -39,7 +39,7 @@ export class PageRun {
   /** The stored mark that it began at. */
   readonly mark: StoredMark;
   readonly beganAtMs: number;
-  readonly #parts: PageRunParts;
+  readonly #options: PageRunOptions;
   readonly #stream: string;
   readonly #head: bigint;
   readonly #uncovered: Uncovered[] = [];
@@ -50,13 +50,13 @@ export class PageRun {
   #ops = 0;
   #isOpen = true;
 
-  constructor(parts: PageRunParts, stream: string, mark: StoredMark, head: bigint) {
-    this.#parts = parts;
+  constructor(options: PageRunOptions, stream: string, mark: StoredMark, head: bigint) {
+    this.#options = options;
     this.#stream = stream;
     this.mark = mark;
     this.#head = head;
     this.#watermark = mark.watermark;
-    this.beganAtMs = parts.clock.monotonic();
+    this.beganAtMs = options.clock.monotonic();
   }
 
   /** The seq after which the run's next page begins, or null if it takes no more pages. */
@@ -70,15 +70,15 @@ export class PageRun {
   }
 
   async add(page: ReadPage): Promise<void> {
-    const { clock, count, saver, totals, tracer } = this.#parts;
+    const { clock, count, saver, totals, tracer } = this.#options;
     const [stream, watermark] = [this.#stream, this.#watermark];
     const ops = unknownOf(watermark, page.ops);
     const traces = traceparentsOf(ops.map(({ op }) => op));
-    const counts = await tracer.span('fold', () => this.#parts.ops.fold(stream, this.mark, ops), traces);
+    const counts = await tracer.span('fold', () => this.#options.ops.fold(stream, this.mark, ops), traces);
     const range = { from: watermark.foldedThrough + 1n, to: page.next };
     const present = runsOf(page.ops.map(({ seq }) => seq));
     const absent = without(without([range], present), watermark.ahead);
-    const missing = await passMissing(this.#parts, stream, { ...this.mark, watermark }, absent);
+    const missing = await passMissing(this.#options, stream, { ...this.mark, watermark }, absent);
     this.#counting ??= await saver.beginCounting(stream, this.mark);
     if (this.#counting !== null) await totals.add(this.#counting, page.ops, page.next);
     this.#watermark = withFloor(coverAll(watermark, [range, ...missing.jumps], clock.now()), missing.floor);
@@ -97,13 +97,13 @@ export class PageRun {
   /** Writes a part of the totals. Returns true if few enough are left to save the mark. */
   async writeSome(): Promise<boolean> {
     const tally = this.#counting?.tally;
-    if (tally === undefined || tally.unwritten <= this.#parts.pageOpsMax) return true;
-    await tally.write(this.#parts.pageOpsMax);
+    if (tally === undefined || tally.unwritten <= this.#options.pageOpsMax) return true;
+    await tally.write(this.#options.pageOpsMax);
     return false;
   }
 
   async save(): Promise<FoldStep> {
-    const { saver } = this.#parts;
+    const { saver } = this.#options;
     const passed = { uncovered: this.#uncovered, empty: this.#empty, counting: this.#counting };
     const saved = await saver.save(this.#stream, this.mark, this.#watermark, passed);
     for (const count of this.#onSaved) count();
@@ -111,7 +111,7 @@ export class PageRun {
   }
 
   #gainsByWaiting(): boolean {
-    const { clock, totals } = this.#parts;
+    const { clock, totals } = this.#options;
     const [counting, { foldedThrough }] = [this.#counting, this.#watermark];
     // Where the watermark has jumped over ranges that were folded ahead, the totals first have to catch up.
     if (counting?.through !== foldedThrough || foldedThrough >= this.#head) return false;
@@ -123,16 +123,16 @@ export class PageRun {
 
 /** Runs that go on in the next turn of their epoch, so that other streams need not wait for their end. */
 export class PausedRuns {
-  readonly #parts: Pick<PageRunParts, 'clock' | 'saver' | 'totals'>;
+  readonly #options: Pick<PageRunOptions, 'clock' | 'saver' | 'totals'>;
   readonly #runs = new Map<string, PageRun>();
 
-  constructor(parts: Pick<PageRunParts, 'clock' | 'saver' | 'totals'>) {
-    this.#parts = parts;
+  constructor(options: Pick<PageRunOptions, 'clock' | 'saver' | 'totals'>) {
+    this.#options = options;
   }
 
   /** False if there is no memory for it, and it has to end now. */
   pause(stream: string, run: PageRun): boolean {
-    const { clock, totals } = this.#parts;
+    const { clock, totals } = this.#options;
     let bytes = run.bytes;
     for (const [key, other] of this.#runs) {
       // An epoch that was retired has no next turn.
@@ -150,7 +150,7 @@ export class PausedRuns {
   async resume(stream: string, mark: StoredMark): Promise<PageRun | null> {
     const run = this.#runs.get(keyOf(stream, mark));
     this.#runs.delete(keyOf(stream, mark));
-    return run?.mark.version === mark.version && (await this.#parts.saver.isStored(stream, mark)) ? run : null;
+    return run?.mark.version === mark.version && (await this.#options.saver.isStored(stream, mark)) ? run : null;
   }
 
   clear(): void {

@@ -138,7 +138,7 @@ export class StreamProjector {
     const shownSaver = new MarkSaver({ ...options, totals });
     const paused = new PausedRuns({ ...options, totals, saver: shownSaver });
     this.#paused = paused;
-    const parts = {
+    const projectorOptions = {
       ...options,
       totals,
       paused,
@@ -148,14 +148,14 @@ export class StreamProjector {
       saver: shownSaver,
       count: countsOf(metrics),
     };
-    this.#shown = new EpochProjector(parts);
+    this.#shown = new EpochProjector(projectorOptions);
     const reducers = options.reducers.without(ANY_DOMAIN);
-    this.#declaredOnly = new EpochProjector({ ...parts, ops: new OpProjector({ ...options, reducers }) });
-    this.#holes = new HoleProjector(parts);
+    this.#declaredOnly = new EpochProjector({ ...projectorOptions, ops: new OpProjector({ ...options, reducers }) });
+    this.#holes = new HoleProjector(projectorOptions);
     const saver = new MarkSaver({ ...options, totals, metrics: { conflict: () => metrics.conflict() }, onSaved() {} });
-    const replay = { ...parts, saver, count: replayCountsOf(metrics) };
+    const replay = { ...projectorOptions, saver, count: replayCountsOf(metrics) };
     const [epochs, holes] = [new EpochProjector(replay), new HoleProjector(replay)];
-    this.#builds = new BuildProjector({ ...parts, epochs, holes });
+    this.#builds = new BuildProjector({ ...projectorOptions, epochs, holes });
   }
 
   /** Runs one turn. It throws what the stores throw, and the next turn continues at the last saved mark. */

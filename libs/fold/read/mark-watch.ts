@@ -9,7 +9,7 @@ export interface MarkWaitResult {
   readonly mark: StoredMark | null;
 }
 
-interface WaitParts {
+interface WaitOptions {
   readonly clock: Clock;
   readonly waitFor: MarkWatch['waitFor'];
   readonly timelines?: { readonly base: bigint } | undefined;
@@ -183,7 +183,7 @@ const SEARCH_MS = 500;
  * An op id does not tell the partition, so all are searched, after pauses that grow up to that.
  */
 export async function waitForOp(
-  { opStore, clock, waitFor, streamsOf }: WaitParts & { readonly opStore: Pick<OpStore, 'seqOf'> },
+  { opStore, clock, waitFor, streamsOf }: WaitOptions & { readonly opStore: Pick<OpStore, 'seqOf'> },
   stream: string,
   opId: string,
   waitMs: number,
@@ -205,7 +205,7 @@ export async function waitForOp(
 
 /** Waits for the heads that the streams have now (PAR-5). `seq` is the first that was not reached. */
 export async function waitForHeads(
-  { opStore, views, timelines, clock, waitFor }: WaitParts & { opStore: OpStore; views: Pick<Views, 'mark'> },
+  { opStore, views, timelines, clock, waitFor }: WaitOptions & { opStore: OpStore; views: Pick<Views, 'mark'> },
   streams: readonly string[],
   waitMs: number,
   signal?: AbortSignal,

@@ -9,7 +9,7 @@ export const never = new AbortController().signal;
 
 /** The subscriptions of one process. Without `follow` nothing wakes a waiting subscriber. */
 export function subscriptionsOf(
-  parts: {
+  dependencies: {
     readonly views: Views;
     readonly opStore: OpStore;
     readonly reducers: readonly Reducer[];
@@ -17,9 +17,9 @@ export function subscriptionsOf(
   },
   options: Partial<SubscriptionsOptions> = {},
 ): Subscriptions {
-  const { time = new ManualTime() } = parts;
+  const { time = new ManualTime() } = dependencies;
   return new Subscriptions({
-    ...parts,
+    ...dependencies,
     clock: time,
     sleeper: time,
     random: new SeededRandom(1),

@@ -6,12 +6,12 @@ import { type Rig, anEvent } from './rig.ts';
 
 export const field = (text: string): RecordField => parseField(text)!;
 
-interface TotalParts extends Partial<Record<'sum' | 'min' | 'max', readonly string[]>> {
+interface TotalOptions extends Partial<Record<'sum' | 'min' | 'max', readonly string[]>> {
   readonly by?: readonly (string | TotalRule['by'][number])[];
   readonly where?: string;
 }
 
-export function aTotal(name: string, { by = [], sum = [], min = [], max = [], where }: TotalParts = {}): TotalRule {
+export function aTotal(name: string, { by = [], sum = [], min = [], max = [], where }: TotalOptions = {}): TotalRule {
   return {
     name,
     where: where ?? null,

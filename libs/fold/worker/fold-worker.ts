@@ -201,14 +201,14 @@ export class FoldWorker {
       yieldNow: () => this.#yieldNow(),
       giveWay: () => options.sleeper.sleep(0),
     });
-    const parts = { ...options, backlog: this.#backlog, partitions, wanted, revisions, log };
+    const dependencies = { ...options, backlog: this.#backlog, partitions, wanted, revisions, log };
     const onFound = (stream: string, head: bigint) => void (this.#leaves(stream, head) || this.#queue(stream, head));
     const onRetired = (stream: string) => this.#schedule(stream, { drop: true });
-    this.#sweep = new WatermarkSweep({ ...parts, sweepMs, onRead, onRetired, onFound });
+    this.#sweep = new WatermarkSweep({ ...dependencies, sweepMs, onRead, onRetired, onFound });
     this.#division =
       options.membership &&
       new WorkSharing({
-        ...parts,
+        ...dependencies,
         ...options.membership,
         busy: () => this.status().busy,
         onDivided: () => void (this.#isDividedAnew = true),

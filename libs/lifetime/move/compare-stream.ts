@@ -1,7 +1,7 @@
 import { Fault, highest } from '@tidemark/kernel';
 import { encodeState, type SeenOp, type SequencedOp } from '@tidemark/op-store';
 import { OP_FIELDS } from '@tidemark/wire';
-import { type CopyParts, pagesOf } from './copy-stream.ts';
+import { type CopyOptions, pagesOf } from './copy-stream.ts';
 import {
   digestOf,
   idsAbove,
@@ -32,21 +32,21 @@ export const NOT_COMPARED: ComparisonProgress = { opsThrough: 0n, idsThrough: 0n
  * difference.
  */
 export async function compareStream(
-  parts: CopyParts,
+  options: CopyOptions,
   stream: string,
   state: MovedStreamState,
   before: ComparisonProgress,
 ): Promise<ComparisonProgress> {
-  const opsThrough = await compareOps(parts, stream, state, before.opsThrough);
-  const difference = await otherDifference(parts, stream, state, before);
+  const opsThrough = await compareOps(options, stream, state, before.opsThrough);
+  const difference = await otherDifference(options, stream, state, before);
   if (difference === null) return { opsThrough, idsThrough: state.life.floor, print: printOfState(state) };
-  if (parts.isSealed || !(await mayBeUnfinished(parts, stream, state))) throw differs(stream, difference);
+  if (options.isSealed || !(await mayBeUnfinished(options, stream, state))) throw differs(stream, difference);
   return { ...before, opsThrough, print: null };
 }
 
 /** Returns true if the source has changed, or its last ops lie behind a hole that may still be filled. */
 async function mayBeUnfinished(
-  { source, target }: CopyParts,
+  { source, target }: CopyOptions,
   stream: string,
   state: MovedStreamState,
 ): Promise<boolean> {
@@ -56,20 +56,20 @@ async function mayBeUnfinished(
 
 /** Returns the last seq that was compared. */
 async function compareOps(
-  parts: CopyParts,
+  options: CopyOptions,
   stream: string,
   { life }: MovedStreamState,
   after: bigint,
 ): Promise<bigint> {
-  const { source, target, isSealed } = parts;
+  const { source, target, isSealed } = options;
   const through = await lastOpOf(target, stream);
   for (let at = highest(after, opsAbove(life)); at < through;) {
     // The holes up to `through` were proved to be permanent when the ops were copied.
     const ops = (await pagesOf({ source, isSealed: true }, stream, at, through).next()).value ?? [];
-    const difference = await opDifference(parts, stream, at, ops);
+    const difference = await opDifference(options, stream, at, ops);
     if (difference === null) {
       at = ops.at(-1)!.seq;
-      parts.count('comparedOps', ops.length);
+      options.count('comparedOps', ops.length);
       continue;
     }
     const now = isSealed ? life : await lifeOf(source, stream);
@@ -82,7 +82,7 @@ async function compareOps(
 
 /** `ops` are the source's ops that follow `after`. The target has at least one op above `after`. */
 async function opDifference(
-  { target }: CopyParts,
+  { target }: CopyOptions,
   stream: string,
   after: bigint,
   ops: readonly SequencedOp[],
@@ -106,7 +106,7 @@ function isSameOp({ seq, op }: SequencedOp, copy: SeenOp | undefined): boolean {
 }
 
 async function otherDifference(
-  { source, target, base, count }: CopyParts,
+  { source, target, base, count }: CopyOptions,
   stream: string,
   { head, life, prefixes }: MovedStreamState,
   before: ComparisonProgress,

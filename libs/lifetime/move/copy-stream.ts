@@ -1,6 +1,6 @@
 import { Fault, highest } from '@tidemark/kernel';
 import type { LogFiller, SeenOp, Segment, SequencedOp, StreamLifetime } from '@tidemark/op-store';
-import { provedPage } from '../parts.ts';
+import { provedPage } from '../options.ts';
 import { lineOf, SegmentDraft } from '../read/segment.ts';
 import { printOf } from '../retention/sweep.ts';
 import type { MoveEnds } from './ends.ts';
@@ -18,7 +18,7 @@ import {
   type MovedStreamState,
 } from './stream-state.ts';
 
-export interface CopyParts extends MoveEnds {
+export interface CopyOptions extends MoveEnds {
   readonly filler: LogFiller;
   /** True once the source can no longer change. */
   readonly isSealed: boolean;
@@ -38,33 +38,33 @@ export interface CopyParts extends MoveEnds {
  * is written last, so its floor says which ids it has. A fault for which `isInputFault` holds means that the stream
  * cannot be moved.
  */
-export async function copyStream(parts: CopyParts, stream: string, state: MovedStreamState): Promise<void> {
-  const { source, target, filler } = parts;
+export async function copyStream(options: CopyOptions, stream: string, state: MovedStreamState): Promise<void> {
+  const { source, target, filler } = options;
   const { head, life } = state;
   filler.assertHolds(stream);
-  if (life.version > 0n) await parts.enable();
+  if (life.version > 0n) await options.enable();
   const had = await target.lifetime.stream(stream);
   if (opsAbove(life) > 0n) await filler.removeOps(stream, opsAbove(life));
   if (idsAbove(life) > idsAbove(had)) await filler.removeIds(stream, idsAbove(life));
   for await (const ids of source.transfer.keptIds(stream, highest(idsAbove(life), had.floor), life.floor)) {
     if (ids.length > 0) await filler.putIds(stream, ids);
-    parts.count('copiedOps', 0);
+    options.count('copiedOps', 0);
   }
-  await copyOps(parts, stream, state);
-  await assertEndFits(parts, stream, state);
-  if (life.version !== had.version) await copySegments(parts, stream, life);
+  await copyOps(options, stream, state);
+  await assertEndFits(options, stream, state);
+  if (life.version !== had.version) await copySegments(options, stream, life);
   if ((await digestOf(target.transfer.prefixes(stream))) !== state.prefixes)
     for await (const claims of source.transfer.prefixes(stream)) await filler.putPrefixes(stream, claims);
   await filler.putStream(stream, head, life);
 }
 
-async function copyOps(parts: CopyParts, stream: string, { head, life }: MovedStreamState): Promise<void> {
-  const { target, filler } = parts;
+async function copyOps(options: CopyOptions, stream: string, { head, life }: MovedStreamState): Promise<void> {
+  const { target, filler } = options;
   const after = highest(opsAbove(life), await lastOpOf(target, stream));
-  for await (const ops of pagesOf(parts, stream, after, head)) {
-    await assertFit(parts, stream, ops);
+  for await (const ops of pagesOf(options, stream, after, head)) {
+    await assertFit(options, stream, ops);
     await filler.putOps(stream, ops);
-    parts.count('copiedOps', ops.length);
+    options.count('copiedOps', ops.length);
   }
 }
 
@@ -72,7 +72,7 @@ async function copyOps(parts: CopyParts, stream: string, { head, life }: MovedSt
  * Yields the source's ops above `after`, up to `through`. Before the seal it stops at a hole that may still be filled.
  */
 export async function* pagesOf(
-  { source, isSealed }: Pick<CopyParts, 'source' | 'isSealed'>,
+  { source, isSealed }: Pick<CopyOptions, 'source' | 'isSealed'>,
   stream: string,
   after: bigint,
   through: bigint,
@@ -93,7 +93,7 @@ function readable(seen: SeenOp): SequencedOp {
   return seen;
 }
 
-async function assertFit({ target }: CopyParts, stream: string, ops: readonly SequencedOp[]): Promise<void> {
+async function assertFit({ target }: CopyOptions, stream: string, ops: readonly SequencedOp[]): Promise<void> {
   for (const { seq, op } of ops) {
     const refusal = target.opStore.refusal(op);
     if (refusal !== null) throw new Fault(refusal.code, `seq ${seq}, ${refusal.message}`);
@@ -109,8 +109,8 @@ async function assertFit({ target }: CopyParts, stream: string, ops: readonly Se
 }
 
 /** A SQL store keeps no head above its last op. It would reuse those seqs, although folds have passed them. */
-async function assertEndFits(parts: CopyParts, stream: string, { head, life }: MovedStreamState): Promise<void> {
-  const { source, target, base, isSealed } = parts;
+async function assertEndFits(options: CopyOptions, stream: string, { head, life }: MovedStreamState): Promise<void> {
+  const { source, target, base, isSealed } = options;
   if (source.lifetime.kind !== 'two_phase' || target.lifetime.kind === 'two_phase' || head <= base) return;
   const last = highest(await lastOpOf(source, stream), life.erasedThrough);
   if (last >= head) return;
@@ -120,12 +120,12 @@ async function assertEndFits(parts: CopyParts, stream: string, { head, life }: M
     throw new Fault('invalid', `it ends with the burned seqs ${last + 1n} to ${head}: push one more op to it`);
 }
 
-async function copySegments(parts: CopyParts, stream: string, life: StreamLifetime): Promise<void> {
-  const { source, target, filler } = parts;
+async function copySegments(options: CopyOptions, stream: string, life: StreamLifetime): Promise<void> {
+  const { source, target, filler } = options;
   for await (const segment of segmentsOf(source, stream, life)) {
     if (!isSameSegment(segment, await target.lifetime.segmentAbove(stream, segment.after)))
-      await filler.putSegment(stream, await fittedSegment(parts, stream, segment));
-    parts.count('copiedOps', 0);
+      await filler.putSegment(stream, await fittedSegment(options, stream, segment));
+    options.count('copiedOps', 0);
   }
 }
 
@@ -133,13 +133,13 @@ async function copySegments(parts: CopyParts, stream: string, life: StreamLifeti
  * Adds what a two-phase store needs to the segment. If a segment without a file has no hash of an op, such a store
  * mistakes the op for a late one and appends it again.
  */
-async function fittedSegment(parts: CopyParts, stream: string, segment: Segment): Promise<Segment> {
+async function fittedSegment(options: CopyOptions, stream: string, segment: Segment): Promise<Segment> {
   const { after, last, prev, digest, burned, prints } = segment;
   const plain = plainSegment(segment);
-  if (parts.target.lifetime.kind !== 'two_phase') return plain;
+  if (options.target.lifetime.kind !== 'two_phase') return plain;
   if (digest !== null || prints !== undefined)
     return { ...plain, ...(burned && { burned }), ...(prints && { prints }) };
   const draft = new SegmentDraft(after, prev);
-  for await (const ops of pagesOf(parts, stream, after, last)) for (const one of ops) draft.add(one.seq, lineOf(one));
+  for await (const ops of pagesOf(options, stream, after, last)) for (const one of ops) draft.add(one.seq, lineOf(one));
   return { ...plain, burned: draft.burned, prints: draft.lines().map(printOf) };
 }

@@ -1,7 +1,7 @@
 import { asFault, Fault, highest, LruMap, PULL_PAGE_BYTES_MAX } from '@tidemark/kernel';
 import type { EncodedPage, Gap, OpStore, SeenOp, SequencedOp, StreamLifetime } from '@tidemark/op-store';
 import { opTextBytes } from '@tidemark/wire';
-import type { LifetimeParts } from '../parts.ts';
+import type { LifetimeOptions } from '../options.ts';
 import { jumpsOf } from '../restore/timelines.ts';
 import { erase } from '../retention/erase.ts';
 import { givenUpAt } from '../retention/listed-files.ts';
@@ -34,10 +34,10 @@ export class Gone extends Fault {
  * range that was given up, but the ops before it can still be read. A page without gaps costs what it costs in the
  * database.
  */
-export function wholeLog(parts: LifetimeParts): OpStore {
-  const { database, lifetime } = parts;
-  const pages = new Pages(parts);
-  const claim = sharedClaim(parts);
+export function wholeLog(options: LifetimeOptions): OpStore {
+  const { database, lifetime } = options;
+  const pages = new Pages(options);
+  const claim = sharedClaim(options);
   const read: OpStore['read'] = (...asked) => pages.read(asked, () => database.read(...asked));
   const readAhead: OpStore['readAhead'] = (...asked) =>
     pages
@@ -71,7 +71,7 @@ export function wholeLog(parts: LifetimeParts): OpStore {
       const jumped = jumps.reduce((sum, [from, to]) => (to < head ? sum + to - from + 1n : sum), 0n);
       return { head, burned: highest(0n, burned - jumped - BigInt(listStart === erasedThrough ? archivedOps : 0)) };
     },
-    erase: (stream) => erase(parts, claim, stream),
+    erase: (stream) => erase(options, claim, stream),
   };
 }
 
@@ -91,14 +91,14 @@ const pageOf = <T extends SeenOp>(ops: readonly T[], [, after]: Asked): Page<T> 
 const SEGMENTS_MAX = 16;
 
 class Pages {
-  readonly #parts: LifetimeParts;
+  readonly #options: LifetimeOptions;
   readonly #cache: SegmentCache;
   /** The floors seen so far. A reader below a known floor skips the read from the database. */
   readonly #floors = new LruMap<string, bigint>(1000);
 
-  constructor(parts: LifetimeParts) {
-    this.#parts = parts;
-    this.#cache = new SegmentCache(parts.archive);
+  constructor(options: LifetimeOptions) {
+    this.#options = options;
+    this.#cache = new SegmentCache(options.archive);
   }
 
   /**
@@ -128,7 +128,7 @@ class Pages {
    * If continuing fails, the reader gets the fault with its next page.
    */
   async archived([stream, after, limit, bytesMax = PULL_PAGE_BYTES_MAX]: Asked): Promise<SequencedOp[] | null> {
-    const life = await this.#parts.lifetime.stream(stream);
+    const life = await this.#options.lifetime.stream(stream);
     const from = highest(after, life.erasedThrough);
     if (from >= life.floor) return null;
     this.#floors.set(stream, life.floor);
@@ -158,14 +158,14 @@ class Pages {
   /** The fast path for a reader below a known floor: returns the page without decoding its ops. */
   async encoded([stream, after, limit, bytesMax = PULL_PAGE_BYTES_MAX]: Asked): Promise<EncodedPage | null> {
     if (after < 0n || after >= (this.#floors.get(stream) ?? 0n)) return null;
-    const life = await this.#parts.lifetime.stream(stream);
+    const life = await this.#options.lifetime.stream(stream);
     if (after < highest(life.erasedThrough, life.ruleDeletedThrough) || after >= life.floor) return null;
     if (givenUpAt(life, after + 1n) !== undefined) return null;
     return (await this.#segment(stream, after)).page(after, limit, bytesMax);
   }
 
   async #segment(stream: string, after: bigint): Promise<SegmentText> {
-    const segment = await this.#parts.lifetime.segmentAbove(stream, after);
+    const segment = await this.#options.lifetime.segmentAbove(stream, after);
     // The stream was erased, or the segment deleted, in the meantime.
     if (segment === null || segment.after > after)
       throw new Fault('unavailable', `stream ${JSON.stringify(stream)} lists no segment for seq ${after + 1n}`);
@@ -173,7 +173,7 @@ class Pages {
   }
 
   async #following(asked: Asked): Promise<Iterable<SequencedOp>> {
-    const { ops } = await this.#parts.database.read(...asked);
-    return (await this.#parts.lifetime.stream(asked[0])).floor <= asked[1] ? ops : [];
+    const { ops } = await this.#options.database.read(...asked);
+    return (await this.#options.lifetime.stream(asked[0])).floor <= asked[1] ? ops : [];
   }
 }

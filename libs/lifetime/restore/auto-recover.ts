@@ -1,6 +1,6 @@
 /** RELAY_AUTO_RECOVER: a relay runs `recover` itself after a failover (LIF-26). */
 import { asFault } from '@tidemark/kernel';
-import { changeLog, enabledLog, leaseWork, type LifetimeParts } from '../parts.ts';
+import { changeLog, enabledLog, leaseWork, type LifetimeOptions } from '../options.ts';
 import { isOlder, readMarker } from '../retention/ownership.ts';
 import { recover } from './recover.ts';
 
@@ -13,17 +13,17 @@ const RETRY_MS = 60_000;
 const LEASE_MS = 60_000;
 
 /** Marks a copy that runs beside its original, so that it does not recover by itself even with production settings. */
-export async function leaveArchive({ lifetime }: LifetimeParts): Promise<void> {
+export async function leaveArchive({ lifetime }: LifetimeOptions): Promise<void> {
   await changeLog(lifetime, () => ({ mayHaveForked: true }));
 }
 
 export class AutoRecover {
-  readonly #parts: LifetimeParts;
+  readonly #options: LifetimeOptions;
   readonly #name: string;
 
-  constructor(parts: LifetimeParts) {
-    this.#parts = parts;
-    this.#name = `recover-${Buffer.from(parts.random.bytes(8)).toString('hex')}`;
+  constructor(options: LifetimeOptions) {
+    this.#options = options;
+    this.#name = `recover-${Buffer.from(options.random.bytes(8)).toString('hex')}`;
   }
 
   /** Calls `onRecovered` when the log owns its archive again, whichever relay or operator recovered it. */
@@ -33,13 +33,13 @@ export class AutoRecover {
       const outcome = await this.attempt(signal);
       if (outcome === 'recovered' || (outcome === 'needless' && isAwaited)) await onRecovered();
       isAwaited = outcome === 'waiting' || outcome === 'refused';
-      await this.#parts.sleeper.sleep(outcome === 'refused' ? RETRY_MS : POLL_MS, signal);
+      await this.#options.sleeper.sleep(outcome === 'refused' ? RETRY_MS : POLL_MS, signal);
     }
   }
 
   /** Faults are logged, not thrown. */
   async attempt(signal?: AbortSignal): Promise<AutoRecovery> {
-    const { lifetime, log } = this.#parts;
+    const { lifetime, log } = this.#options;
     // The readiness check already reports a log that is unreachable, as during a failover.
     const state = await lifetime.log().catch(() => null);
     if (state === null || state.unrecovered === null) return 'needless';
@@ -53,13 +53,13 @@ export class AutoRecover {
   }
 
   async #recover(signal: AbortSignal | undefined): Promise<AutoRecovery> {
-    const { lifetime, log } = this.#parts;
+    const { lifetime, log } = this.#options;
     let after: string | undefined;
     let appended = 0;
     do {
       if (signal?.aborted || !(await this.#lease())) return 'waiting';
       await this.#assertSuccessor();
-      const step = await recover(this.#parts, { after });
+      const step = await recover(this.#options, { after });
       for (const warning of step.warnings) log.warn({ warning }, 'the recovery needs review');
       appended += step.appended;
       after = step.next ?? undefined;
@@ -74,7 +74,7 @@ export class AutoRecover {
    * claims.
    */
   async #lease(): Promise<boolean> {
-    const lease = await leaseWork(this.#parts, this.#name, LEASE_MS, ({ unrecovered }, worker) =>
+    const lease = await leaseWork(this.#options, this.#name, LEASE_MS, ({ unrecovered }, worker) =>
       worker === null || unrecovered === null ? null : { worker },
     );
     return lease !== null;
@@ -85,7 +85,7 @@ export class AutoRecover {
    * turns.
    */
   async #assertSuccessor(): Promise<void> {
-    const { lifetime, archive } = this.#parts;
+    const { lifetime, archive } = this.#options;
     const before = await enabledLog(lifetime);
     const marker = archive && (await readMarker(archive));
     const log = await enabledLog(lifetime);

@@ -2,7 +2,7 @@
 import { type Archive, ColdFile } from '@tidemark/archive';
 import { asFault, highest, lowest, Semaphore } from '@tidemark/kernel';
 import type { ArchiveReader, LogLifetime } from '@tidemark/op-store';
-import { changeLog, changeStream, enabledLog, type LifetimeParts } from '../parts.ts';
+import { changeLog, changeStream, enabledLog, type LifetimeOptions } from '../options.ts';
 import { isStreamFolder } from '../read/segment.ts';
 import { readSegment } from '../read/segment-cache.ts';
 import { type Erasure, notedErasure } from '../retention/erasure.ts';
@@ -16,20 +16,20 @@ const SEGMENTS_AT_ONCE = 4;
  * A relay calls this before its first append. If the log is a copy, it begins a timeline (LIF-12) and repeats the
  * erasures that the copy has missed (LIF-10). `restored` is the value of RELAY_RESTORED.
  */
-export async function recogniseCopy(parts: LifetimeParts, restored: string | undefined): Promise<void> {
-  const { lifetime, archive, log } = parts;
-  if (lifetime.kind === 'two_phase') lifetime.readArchiveWith(readerOf(parts));
+export async function recogniseCopy(options: LifetimeOptions, restored: string | undefined): Promise<void> {
+  const { lifetime, archive, log } = options;
+  if (lifetime.kind === 'two_phase') lifetime.readArchiveWith(readerOf(options));
   let hasBegun = await lifetime.beginTimeline((known) =>
     restored === undefined || known.restored.includes(restored) ? null : { restored: [...known.restored, restored] },
   );
   try {
-    if (archive === null) await mayFork(parts);
-    else if (await compareWith(parts, archive)) hasBegun = true;
+    if (archive === null) await mayFork(options);
+    else if (await compareWith(options, archive)) hasBegun = true;
   } catch (thrown) {
     const { code, message: reason } = asFault(thrown);
     if (code === 'misconfigured' && !(thrown instanceof ColdFile)) throw thrown;
     log.warn({ reason }, 'the log was not compared with its archive: if it was restored, run `tidemark log recover`');
-    await mayFork(parts);
+    await mayFork(options);
   }
   if (hasBegun) log.warn({}, 'the log was restored: a new timeline begins, and new ops get much higher seqs');
   else if (restored !== undefined)
@@ -40,7 +40,7 @@ export async function recogniseCopy(parts: LifetimeParts, restored: string | und
 }
 
 /** A damaged file must not stop the appends to its stream. An unreachable archive does stop them, until it is back. */
-function readerOf({ archive, log }: LifetimeParts): ArchiveReader {
+function readerOf({ archive, log }: LifetimeOptions): ArchiveReader {
   const reads = new Semaphore(SEGMENTS_AT_ONCE);
   return async (stream, segment) => {
     try {
@@ -58,12 +58,12 @@ function readerOf({ archive, log }: LifetimeParts): ArchiveReader {
 }
 
 /** Compares the log with the marker of its archive. Returns true if a new timeline began. */
-async function compareWith(parts: LifetimeParts, archive: Archive): Promise<boolean> {
-  const { database, lifetime } = parts;
+async function compareWith(options: LifetimeOptions, archive: Archive): Promise<boolean> {
+  const { database, lifetime } = options;
   const marker = await readMarker(archive);
   const before = await enabledLog(lifetime);
   if (marker === null) {
-    if (before.run > 0) await mayFork(parts);
+    if (before.run > 0) await mayFork(options);
     return false;
   }
   // An empty log with a used archive most likely replaces a lost database.
@@ -72,22 +72,22 @@ async function compareWith(parts: LifetimeParts, archive: Archive): Promise<bool
     isReplacement && log.unrecovered === null ? {} : timelineBeside(log, marker),
   );
   const log = await enabledLog(lifetime);
-  if (log.id !== marker.id) await mayFork(parts);
+  if (log.id !== marker.id) await mayFork(options);
   else if (log.unrecovered !== null && !log.hasRepeatedErasures && !log.mayHaveForked)
-    await repeatErasures(parts, archive, log);
+    await repeatErasures(options, archive, log);
   return hasBegun;
 }
 
 /** Records that the log continues although nothing proves that it is the original. */
-async function mayFork({ lifetime }: LifetimeParts): Promise<void> {
+async function mayFork({ lifetime }: LifetimeOptions): Promise<void> {
   if ((await lifetime.log()) === null) return;
   await changeLog(lifetime, (log) => (log.unrecovered === null && !log.mayHaveForked ? { mayHaveForked: true } : null));
 }
 
 /** A damaged or cold folder, or a stream that fails, does not keep the others from being erased. */
-async function repeatErasures(parts: LifetimeParts, archive: Archive, log: LogLifetime): Promise<void> {
+async function repeatErasures(options: LifetimeOptions, archive: Archive, log: LogLifetime): Promise<void> {
   const folders = (await archive.folders()).filter(isStreamFolder);
-  parts.log.info({ streams: folders.length }, 'looking for erasures that the restored log has missed');
+  options.log.info({ streams: folders.length }, 'looking for erasures that the restored log has missed');
   let failure: unknown;
   const erasureIn = (folder: string) =>
     notedErasure(archive, folder).catch((thrown: unknown) => {
@@ -96,18 +96,18 @@ async function repeatErasures(parts: LifetimeParts, archive: Archive, log: LogLi
     });
   for (let at = 0; at < folders.length; at += FOLDERS_AT_ONCE) {
     for (const erasure of await Promise.all(folders.slice(at, at + FOLDERS_AT_ONCE).map(erasureIn)))
-      if (erasure) await repeatErasure(parts, log, erasure).catch((thrown: unknown) => (failure = thrown));
+      if (erasure) await repeatErasure(options, log, erasure).catch((thrown: unknown) => (failure = thrown));
   }
   if (failure !== undefined) throw asFault(failure);
-  await changeLog(parts.lifetime, () => ({ hasRepeatedErasures: true }));
+  await changeLog(options.lifetime, () => ({ hasRepeatedErasures: true }));
 }
 
 /**
  * Erases the stream in an unrecovered log, if the log was copied before the erasure had finished. It leaves the archive
  * unchanged, and is idempotent.
  */
-export async function repeatErasure(parts: LifetimeParts, log: LogLifetime, erasure: Erasure): Promise<void> {
-  const { database, lifetime } = parts;
+export async function repeatErasure(options: LifetimeOptions, log: LogLifetime, erasure: Erasure): Promise<void> {
+  const { database, lifetime } = options;
   const { stream, through, atMs } = erasure;
   // The ops that this log inherited from the erased one end at this base.
   const base = highest(log.unrecovered!, log.bases.find((one) => one > erasure.base) ?? 0n);
@@ -122,7 +122,7 @@ export async function repeatErasure(parts: LifetimeParts, log: LogLifetime, eras
   const isKnown = life.listStart >= end || (life.erasedThrough >= end && life.erasedAtMs >= atMs);
   // On DynamoDB the registry may be from after the erasure, and the ops from before it.
   if (isNewer || (isKnown && (await lifetime.lastOp(stream, end)) === 0n)) {
-    if (lifetime.kind === 'two_phase' && !log.mayHaveForked) await finishErasure(parts, stream, life.erasedThrough);
+    if (lifetime.kind === 'two_phase' && !log.mayHaveForked) await finishErasure(options, stream, life.erasedThrough);
     // The queue may have been copied before the erasure, and the log after it.
     if (life.erasedThrough >= through && life.erasedAtMs < atMs)
       await changeStream(lifetime, stream, () => ({ erasedAtMs: atMs }));
@@ -133,18 +133,18 @@ export async function repeatErasure(parts: LifetimeParts, log: LogLifetime, eras
   await lifetime.eraseThrough(stream, end);
   await lifetime.forgetIds(stream, end);
   let erasureWarning: string | null = null;
-  if ((await parts.announceErasure?.(stream)) === false)
+  if ((await options.announceErasure?.(stream)) === false)
     erasureWarning = 'ingest still treats its records as duplicates, because the relay had RELAY_INTAKE=off';
   if ((await database.head(stream)) > base) erasureWarning = 'erased ops may have been sent again since the restore';
   await changeStream(lifetime, stream, () => ({ erasedAtMs: atMs, erasureWarning }));
-  parts.log.warn({ stream }, 'stream erased again: the log was copied before its erasure');
+  options.log.warn({ stream }, 'stream erased again: the log was copied before its erasure');
 }
 
 /**
  * Finishes a partial erasure: the ops may have been copied during it, or a relay may have died while repeating it.
  * Later ops stay.
  */
-async function finishErasure({ lifetime }: LifetimeParts, stream: string, erasure: bigint): Promise<void> {
+async function finishErasure({ lifetime }: LifetimeOptions, stream: string, erasure: bigint): Promise<void> {
   if ((await lifetime.lastOp(stream, erasure)) > 0n) await lifetime.eraseThrough(stream, erasure);
   await lifetime.forgetIds(stream, erasure);
 }

@@ -2,7 +2,7 @@ import { ColdFile } from '@tidemark/archive';
 import { asFault } from '@tidemark/kernel';
 import type { LifetimeStore, OpStore, SeenOp } from '@tidemark/op-store';
 import type { Op } from '@tidemark/wire';
-import type { LifetimeParts } from '../parts.ts';
+import type { LifetimeOptions } from '../options.ts';
 import { appendEvents, appendQueued, appendRestored, seqsOfEvents } from './restored-events.ts';
 import type { Timelines } from './timelines.ts';
 
@@ -25,19 +25,19 @@ export interface EventLogs {
 }
 
 /** Wraps the whole log in the rules for appends after a restore of the log or the queue. */
-export function eventLogs(parts: LifetimeParts, log: OpStore, timelines: Timelines): EventLogs {
-  const { database, lifetime } = parts;
+export function eventLogs(options: LifetimeOptions, log: OpStore, timelines: Timelines): EventLogs {
+  const { database, lifetime } = options;
   const eventLog: RestorableLog = {
     ...log,
     append: (stream, ops) =>
       timelines.base > 0n
-        ? appendQueued(log, parts, stream, ops, timelines.base)
+        ? appendQueued(log, options, stream, ops, timelines.base)
         : appendEvents(log, lifetime, stream, ops),
     base: () => timelines.base,
     seqsOfEvents: (stream, ops) => seqsOfEvents(log, lifetime, stream, ops),
     async awaitsRecovery() {
       const state = await lifetime.log();
-      return state !== null && state.unrecovered !== null && (state.run > 0 || parts.archive !== null);
+      return state !== null && state.unrecovered !== null && (state.run > 0 || options.archive !== null);
     },
     // The intake only looks for the newest events, and must not wait for an unreachable archive.
     readAhead: (...asked) => log.readAhead(...asked).catch(() => database.readAhead(...asked)),

@@ -3,7 +3,7 @@ import type { Archive } from '@tidemark/archive';
 import { Fault, lowest } from '@tidemark/kernel';
 import { type Gap, type Segment, untilSaved } from '@tidemark/op-store';
 import type { LostFiles } from '@tidemark/wire/responses';
-import { enabledLog, type LifetimeParts } from '../parts.ts';
+import { enabledLog, type LifetimeOptions } from '../options.ts';
 import { givenUpAt, glances, type ListedFiles, listedFiles, lostOf, lostText } from '../retention/listed-files.ts';
 import { obstacle, readMarker } from '../retention/ownership.ts';
 
@@ -20,13 +20,13 @@ const STEP_MS = 5000;
  * Runs one step of a walk over the log's streams that looks for the files of their cut ops. It reads no file and writes
  * nothing.
  */
-export async function findLost(parts: LifetimeParts, after: string | null): Promise<LostFiles> {
-  const { archive, clock } = parts;
+export async function findLost(options: LifetimeOptions, after: string | null): Promise<LostFiles> {
+  const { archive, clock } = options;
   if (archive === null) throw new Fault('conflict', 'nothing was checked: this relay has no TIDEMARK_ARCHIVE');
   const endsAtMs = clock.monotonic() + STEP_MS;
   const problems: string[] = [];
-  for await (const { stream, isWhole } of glances(parts, archive, after)) {
-    const lost = isWhole ? [] : lostOf(await listedFiles(parts, archive, stream));
+  for await (const { stream, isWhole } of glances(options, archive, after)) {
+    const lost = isWhole ? [] : lostOf(await listedFiles(options, archive, stream));
     if (lost.length > 0) problems.push(lostText(stream, lost));
     if (clock.monotonic() >= endsAtMs) return { problems, next: stream };
   }
@@ -38,8 +38,8 @@ export async function findLost(parts: LifetimeParts, after: string | null): Prom
  * idempotent and removes nothing, and `recover` undoes it for a file that turns up. Throws `conflict` if the archive is
  * not the log's own, because every file would seem to be missing, and `not_found` if there is no such stream.
  */
-export async function giveUp(parts: LifetimeParts, stream: string, { isDryRun = false } = {}): Promise<GivenUp> {
-  const { archive, database, lifetime } = parts;
+export async function giveUp(options: LifetimeOptions, stream: string, { isDryRun = false } = {}): Promise<GivenUp> {
+  const { archive, database, lifetime } = options;
   if (archive === null) throw new Fault('conflict', 'nothing was given up: this relay has no TIDEMARK_ARCHIVE');
   const [marker, log] = [await readMarker(archive), await enabledLog(lifetime)];
   if (marker?.id !== log.id) {
@@ -49,7 +49,7 @@ export async function giveUp(parts: LifetimeParts, stream: string, { isDryRun = 
   if ((await database.head(stream)) === 0n)
     throw new Fault('not_found', `stream ${JSON.stringify(stream)} has never had an op: check its name`);
   return untilSaved(async () => {
-    const files = await listedFiles(parts, archive, stream);
+    const files = await listedFiles(options, archive, stream);
     const { life, absent } = files;
     const lost = lostOf(files);
     const given = { ranges: cutRanges(lost, life.floor), ops: lost.reduce((sum, { ops }) => sum + ops, 0) };
@@ -62,15 +62,15 @@ export async function giveUp(parts: LifetimeParts, stream: string, { isDryRun = 
  * Repairs what needs no decision. Ops that were given up are served again if their files are back, and retention
  * rewrites missing files whose ops are still in the database. Returns the segments that readers still cannot read.
  */
-export function repairList(parts: LifetimeParts, archive: Archive, stream: string): Promise<Segment[]> {
+export function repairList(options: LifetimeOptions, archive: Archive, stream: string): Promise<Segment[]> {
   return untilSaved(async () => {
-    const files = await listedFiles(parts, archive, stream);
+    const files = await listedFiles(options, archive, stream);
     const { life, absent } = files;
     const stillGivenUp = absent.filter(({ after }) => givenUpAt(life, after + 1n) !== undefined);
     const givenUp = cutRanges(stillGivenUp, life.floor);
     const shorter = withoutUncutAbsent(files);
     if (shorter === null && String(givenUp) === String(life.givenUp ?? [])) return lostOf(files);
-    return (await parts.lifetime.save(stream, { ...life, ...shorter, givenUp })) && lostOf(files);
+    return (await options.lifetime.save(stream, { ...life, ...shorter, givenUp })) && lostOf(files);
   });
 }
 

@@ -3,14 +3,14 @@ import type { Archive } from '@tidemark/archive';
 import { Fault } from '@tidemark/kernel';
 import { copyConsumers, Layouts } from '@tidemark/op-store';
 import { layoutName, layoutOp, type PartitionName, parsePartitionName } from '@tidemark/wire';
-import { type LifetimeParts, membersOf } from '../parts.ts';
+import { type LifetimeOptions, membersOf } from '../options.ts';
 import { folderOf } from '../read/segment.ts';
 
 /** It lies in the folder of the table's old stream. */
 export const LAYOUT_FILE = 'layout.json';
 
 /** Call it before the archive gets any file of the stream. It does nothing unless that is a partition. */
-export async function noteLayout({ database }: LifetimeParts, archive: Archive, partition: string): Promise<void> {
+export async function noteLayout({ database }: LifetimeOptions, archive: Archive, partition: string): Promise<void> {
   const stream = await new Layouts(database).tableOfPartition(partition);
   if (stream === null) return;
   const text = JSON.stringify({ format: 1, stream, partitions: parsePartitionName(partition)!.partitions });
@@ -25,13 +25,13 @@ export async function notedTableOf(archive: Archive, stream: string): Promise<st
 }
 
 /** Call it when the folder's old stream is recovered. It is idempotent, and returns warnings for the operator. */
-export async function restoreLayout(parts: LifetimeParts, archive: Archive, folder: string): Promise<string[]> {
+export async function restoreLayout(options: LifetimeOptions, archive: Archive, folder: string): Promise<string[]> {
   const noted = await notedLayout(archive, folder);
   if (noted === null) return [];
-  const { database, consumers } = parts;
+  const { database, consumers } = options;
   const { table, partitions } = noted;
   if (consumers !== undefined && (await new Layouts(database).of(table)) === null)
-    await copyConsumers({ ...parts, consumers }, table, partitions);
+    await copyConsumers({ ...options, consumers }, table, partitions);
   await database.append(layoutName(table), [layoutOp({ partitions, through: await database.head(table) })]);
   if ((await new Layouts(database).of(table))?.partitions === partitions) return [];
   const what = `the archive has ${partitions} partitions of ${table}, and this log has another layout`;

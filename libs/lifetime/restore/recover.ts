@@ -3,7 +3,7 @@ import { asFault, Fault, highest, PUSH_OPS_MAX } from '@tidemark/kernel';
 import type { LogLifetime, OpStore, StreamLifetime } from '@tidemark/op-store';
 import type { Op } from '@tidemark/wire';
 import type { RecoveryStep } from '@tidemark/wire/responses';
-import { changeLog, changeStream, enabledLog, type LifetimeParts, membersOf } from '../parts.ts';
+import { changeLog, changeStream, enabledLog, type LifetimeOptions, membersOf } from '../options.ts';
 import { chained, fileOf, folderOf, isStreamFolder, opIn, rangeOf, SegmentText } from '../read/segment.ts';
 import { wholeLog } from '../read/whole-log.ts';
 import { notedErasure, purge } from '../retention/erasure.ts';
@@ -46,16 +46,16 @@ const STREAMS = '*';
  *
  * Every fault is a `conflict`, whose message reaches the operator.
  */
-export async function recover(parts: LifetimeParts, request: RecoveryRequest = {}): Promise<RecoveryStep> {
-  const { lifetime, archive } = parts;
+export async function recover(options: LifetimeOptions, request: RecoveryRequest = {}): Promise<RecoveryStep> {
+  const { lifetime, archive } = options;
   if (archive === null) throw new Fault('conflict', 'there is nothing to recover from: TIDEMARK_ARCHIVE is not set');
   let log: LogLifetime | undefined;
   try {
-    log = await takeArchive(parts, archive, request.adopt);
-    const step = await new Recovery(parts, archive, log, request).step();
+    log = await takeArchive(options, archive, request.adopt);
+    const step = await new Recovery(options, archive, log, request).step();
     if (step.next === null && log.unrecovered !== null)
       await changeLog(lifetime, () => ({ unrecovered: null, mayHaveForked: false }));
-    if (step.next === null && isOlder(log, await readMarker(archive))) await claimOlder(parts, archive, step);
+    if (step.next === null && isOlder(log, await readMarker(archive))) await claimOlder(options, archive, step);
     return step;
   } catch (cause) {
     const { message, outcome } = asFault(cause);
@@ -64,15 +64,15 @@ export async function recover(parts: LifetimeParts, request: RecoveryRequest = {
 }
 
 /** The marker of an older archive stays as it is while files are missing. */
-async function claimOlder(parts: LifetimeParts, archive: Archive, { warnings }: RecoveryStep): Promise<void> {
-  await claimArchive(parts, archive).catch((thrown: unknown) => {
+async function claimOlder(options: LifetimeOptions, archive: Archive, { warnings }: RecoveryStep): Promise<void> {
+  await claimArchive(options, archive).catch((thrown: unknown) => {
     if (asFault(thrown).code !== 'conflict') throw thrown;
     warnings.push(asFault(thrown).message);
   });
 }
 
-async function takeArchive(parts: LifetimeParts, archive: Archive, adopt?: string): Promise<LogLifetime> {
-  const { lifetime } = parts;
+async function takeArchive(options: LifetimeOptions, archive: Archive, adopt?: string): Promise<LogLifetime> {
+  const { lifetime } = options;
   const marker = await readMarker(archive);
   const log = await enabledLog(lifetime);
   const { id, run } = marker ?? log;
@@ -85,12 +85,12 @@ async function takeArchive(parts: LifetimeParts, archive: Archive, adopt?: strin
     throw new Fault('conflict', `the archive ${what}, recover with --adopt ${id}`);
   }
   if (isOlder(log, marker)) {
-    await assertNoneLost(parts, archive);
-    parts.log.warn(
+    await assertNoneLost(options, archive);
+    options.log.warn(
       { archive_run: run, log_run: log.run },
       'the archive is older than the restored log, and lacks later ops and erasures: if there is a newer copy, restore again with that',
     );
-    await purgeAllAgain(parts, archive);
+    await purgeAllAgain(options, archive);
   }
   await lifetime.beginTimeline(({ unrecovered }) => (unrecovered === null ? { mayHaveForked: true } : null));
   // The original may be one run ahead of the archive.
@@ -102,16 +102,16 @@ async function takeArchive(parts: LifetimeParts, archive: Archive, adopt?: strin
 /**
  * Checks that no needed file is missing, before a restored log overwrites the marker of an archive older than itself.
  */
-async function assertNoneLost(parts: LifetimeParts, archive: Archive): Promise<void> {
-  for await (const { stream, isWhole } of glances(parts, archive, null)) {
-    const lost = isWhole ? [] : lostOf(await listedFiles(parts, archive, stream));
+async function assertNoneLost(options: LifetimeOptions, archive: Archive): Promise<void> {
+  for await (const { stream, isWhole } of glances(options, archive, null)) {
+    const lost = isWhole ? [] : lostOf(await listedFiles(options, archive, stream));
     if (lost.length > 0)
       throw new Fault('conflict', `the archive is older than the log, and ${lostText(stream, lost)}`);
   }
 }
 
 class Recovery {
-  readonly #parts: LifetimeParts;
+  readonly #options: LifetimeOptions;
   readonly #archive: Archive;
   readonly #log: OpStore;
   readonly #state: LogLifetime;
@@ -121,13 +121,13 @@ class Recovery {
   readonly #endsAtMs: number;
   readonly #step: RecoveryStep = { appended: 0, erased: 0, warnings: [], done: 0, total: 0, next: null };
 
-  constructor(parts: LifetimeParts, archive: Archive, state: LogLifetime, request: RecoveryRequest) {
-    this.#parts = parts;
+  constructor(options: LifetimeOptions, archive: Archive, state: LogLifetime, request: RecoveryRequest) {
+    this.#options = options;
     this.#archive = archive;
-    this.#log = wholeLog(parts);
+    this.#log = wholeLog(options);
     this.#state = state;
     this.#request = request;
-    this.#endsAtMs = parts.clock.monotonic() + STEP_MS;
+    this.#endsAtMs = options.clock.monotonic() + STEP_MS;
   }
 
   async step(): Promise<RecoveryStep> {
@@ -145,7 +145,7 @@ class Recovery {
     for (const [stream, what] of this.#warnings) {
       const fix = 'review it, or erase it again, which also erases its later ops';
       step.warnings.push(`stream ${JSON.stringify(stream)} was erased, but ${what}: ${fix}`);
-      await changeStream(this.#parts.lifetime, stream, () => ({ erasureWarning: null }));
+      await changeStream(this.#options.lifetime, stream, () => ({ erasureWarning: null }));
     }
     return step;
   }
@@ -163,9 +163,9 @@ class Recovery {
 
   /** Walks the streams of the log, because the archive may lack whole folders. */
   async #streams(after: string | null): Promise<void> {
-    const parts = this.#parts;
-    for await (const { stream, isWhole } of glances(parts, this.#archive, after)) {
-      const lost = isWhole ? [] : await repairList(parts, this.#archive, stream);
+    const options = this.#options;
+    for await (const { stream, isWhole } of glances(options, this.#archive, after)) {
+      const lost = isWhole ? [] : await repairList(options, this.#archive, stream);
       if (lost.length > 0) this.#step.warnings.push(lostText(stream, lost));
       if (this.#endsAt(`${STREAMS}${stream}`)) return;
     }
@@ -177,7 +177,7 @@ class Recovery {
     await this.#ops(folder, files, afterFile);
     const isFinished = this.#step.next === null || this.#step.next === folder;
     if (isFinished && files.includes(LAYOUT_FILE))
-      this.#step.warnings.push(...(await restoreLayout(this.#parts, this.#archive, folder)));
+      this.#step.warnings.push(...(await restoreLayout(this.#options, this.#archive, folder)));
   }
 
   /**
@@ -185,13 +185,13 @@ class Recovery {
    * log does not list is compared by op ids.
    */
   async #ops(folder: string, files: readonly string[], afterFile: string): Promise<void> {
-    const { lifetime } = this.#parts;
+    const { lifetime } = this.#options;
     const base = this.#state.unrecovered;
     const names = files.filter((name) => name.endsWith('.gz') && rangeOf(name));
     const erasure = await notedErasure(this.#archive, folder);
     if (erasure === null && names.length === 0) return;
     const stream = erasure?.stream ?? (await this.#streamOf(folder, names));
-    if (erasure !== null && base !== null && afterFile === '') await repeatErasure(this.#parts, this.#state, erasure);
+    if (erasure !== null && base !== null && afterFile === '') await repeatErasure(this.#options, this.#state, erasure);
     const life = await lifetime.stream(stream);
     if (life.erasureWarning !== null) this.#warnings.set(stream, life.erasureWarning);
     // These ops must not come back, and their ids would not keep them out.
@@ -216,9 +216,9 @@ class Recovery {
       if (this.#endsAt(`${folder}/${name}`)) return;
     }
     if (life.listStart < life.erasedThrough) {
-      await purge(this.#parts, stream);
+      await purge(this.#options, stream);
       this.#step.erased++;
-    } else if (await purgeAgain(this.#parts, this.#archive, stream)) this.#step.erased++;
+    } else if (await purgeAgain(this.#options, this.#archive, stream)) this.#step.erased++;
     this.#endsAt(folder);
   }
 
@@ -227,7 +227,7 @@ class Recovery {
    * ops.
    */
   async #wholeThrough(stream: string, { floor, listed }: StreamLifetime): Promise<bigint> {
-    const { lifetime } = this.#parts;
+    const { lifetime } = this.#options;
     if (lifetime.kind === 'transactional') return listed;
     const last = await lifetime.lastOp(stream, listed);
     const [hole] = await lifetime.holes(stream, floor, last);
@@ -289,7 +289,7 @@ class Recovery {
   }
 
   async #append(stream: string, text: SegmentText, after: bigint, forgotten: ReadonlySet<string>): Promise<void> {
-    const isErased = async () => (await this.#parts.lifetime.stream(stream)).erasedThrough > after;
+    const isErased = async () => (await this.#options.lifetime.stream(stream)).erasedThrough > after;
     const all = Array.from(text.lines(after), opIn);
     const table = await notedTableOf(this.#archive, stream);
     for (let at = 0; at < all.length; at += PUSH_OPS_MAX) {
@@ -298,19 +298,19 @@ class Recovery {
       const page = await this.#log.readAhead(stream, part[0]!.seq - 1n, part.length, PAGE_BYTES);
       const held = new Map(page.map(({ seq, op }) => [seq, op && keyOf(op)]));
       // Until the layout is back, an event that is posted again may reach the old stream.
-      const resent = table === null ? null : await eventsIn(this.#parts, table, part);
+      const resent = table === null ? null : await eventsIn(this.#options, table, part);
       const ops = part
         .filter(({ seq, op }) => held.get(seq) !== keyOf(op) && !forgotten.has(keyOf(op)) && !resent?.has(op.opId))
         .map(({ op }) => op);
       if (ops.length === 0 || (await isErased())) continue;
-      const outcomes = await appendRestored(this.#log, this.#parts.lifetime, stream, ops);
+      const outcomes = await appendRestored(this.#log, this.#options.lifetime, stream, ops);
       if (await isErased()) this.#warnings.set(stream, 'ops from the archive were appended concurrently');
       this.#step.appended += outcomes.filter(({ kind }) => kind === 'stored').length;
     }
   }
 
   #endsAt(next: string): boolean {
-    if (this.#parts.clock.monotonic() >= this.#endsAtMs) this.#step.next = next;
+    if (this.#options.clock.monotonic() >= this.#endsAtMs) this.#step.next = next;
     return this.#step.next !== null;
   }
 }

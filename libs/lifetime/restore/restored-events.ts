@@ -11,7 +11,7 @@
 import { mapConcurrent } from '@tidemark/kernel';
 import type { AppendOutcome, LifetimeStore, SeqAtTime, OpStore, Segment, StreamLifetime } from '@tidemark/op-store';
 import type { Op } from '@tidemark/wire';
-import type { LifetimeParts } from '../parts.ts';
+import type { LifetimeOptions } from '../options.ts';
 
 /**
  * Like appendRestored, for events from the queue. A copied queue may have events that the original has erased since:
@@ -19,12 +19,12 @@ import type { LifetimeParts } from '../parts.ts';
  */
 export async function appendQueued(
   log: OpStore,
-  parts: LifetimeParts,
+  options: LifetimeOptions,
   stream: string,
   ops: readonly Op[],
   base: bigint,
 ): Promise<readonly AppendOutcome[]> {
-  const { lifetime } = parts;
+  const { lifetime } = options;
   const receivedMs = ({ wallClock }: Op): number => Date.parse(wallClock);
   if (!ops.some((op) => 1000 * receivedMs(op) < base)) return appendRestored(log, lifetime, stream, ops);
   const { erasedAtMs, erasedThrough } = await lifetime.stream(stream);
@@ -33,7 +33,7 @@ export async function appendQueued(
   const outcomes = (await appendRestored(log, lifetime, stream, kept)).values();
   const events = ops.length - kept.length;
   if (events > 0)
-    parts.log.warn({ stream, events }, 'queued events dropped: their stream was erased after they arrived');
+    options.log.warn({ stream, events }, 'queued events dropped: their stream was erased after they arrived');
   return ops.map((op) => (isErased(op) ? { kind: 'existing', seq: erasedThrough } : outcomes.next().value!));
 }
 

@@ -5,7 +5,7 @@
 import { asFault, Fault, highest, TIMELINE_BLOCKED } from '@tidemark/kernel';
 import { type Gap, headsOf, type LifetimeStore, type OpStore, type StreamLifetime } from '@tidemark/op-store';
 import { goneThrough } from '../pages.ts';
-import { changeLog, type LifetimeParts } from '../parts.ts';
+import { changeLog, type LifetimeOptions } from '../options.ts';
 import { NO_ARCHIVE } from '../retention/ownership.ts';
 
 const NOTE_MS = 3_600_000;
@@ -13,14 +13,14 @@ const POLL_MS = 10_000;
 
 /** The timelines of a log, as this process last saw them. */
 export class Timelines {
-  readonly #parts: LifetimeParts;
+  readonly #options: LifetimeOptions;
   #bases: readonly bigint[] = [];
   #hasArchive = false;
   /** Why `keep` last failed to begin a timeline, if only an operator can fix it. */
   #obstacle: Fault | null = null;
 
-  constructor(parts: LifetimeParts) {
-    this.#parts = parts;
+  constructor(options: LifetimeOptions) {
+    this.#options = options;
   }
 
   /** The base of the newest timeline, or 0 if the log was never restored. */
@@ -29,14 +29,14 @@ export class Timelines {
   }
 
   async refresh(): Promise<void> {
-    const log = await this.#parts.lifetime.log();
+    const log = await this.#options.lifetime.log();
     this.#bases = log?.bases ?? [];
     this.#hasArchive = (log?.run ?? 0) > 0;
   }
 
   /** Returns the warnings for `/readyz`. Another process may give the log an archive while this one runs. */
   warnings(): string[] {
-    return this.#hasArchive && this.#parts.archive === null ? [NO_ARCHIVE] : [];
+    return this.#hasArchive && this.#options.archive === null ? [NO_ARCHIVE] : [];
   }
 
   /**
@@ -54,7 +54,7 @@ export class Timelines {
    * timeline may begin.
    */
   keep(signal: AbortSignal): Promise<void> {
-    const { lifetime, clock } = this.#parts;
+    const { lifetime, clock } = this.#options;
     return this.#poll(signal, async () => {
       await this.#beginIfCopy();
       await changeLog(lifetime, ({ notedMs }) => (clock.now() - notedMs < NOTE_MS ? null : { notedMs: clock.now() }));
@@ -63,7 +63,7 @@ export class Timelines {
 
   async #beginIfCopy(): Promise<void> {
     try {
-      await this.#parts.lifetime.beginTimeline();
+      await this.#options.lifetime.beginTimeline();
       this.#obstacle = null;
     } catch (thrown) {
       const fault = asFault(thrown);
@@ -83,14 +83,14 @@ export class Timelines {
 
   async #poll(signal: AbortSignal, look: () => Promise<void>): Promise<void> {
     // Failures are ignored here, because the readiness check and appends report them.
-    for (; !signal.aborted; await this.#parts.sleeper.sleep(POLL_MS, signal))
+    for (; !signal.aborted; await this.#options.sleeper.sleep(POLL_MS, signal))
       await this.refresh()
         .then(look)
         .catch(() => {});
   }
 
   async erasure(stream: string): Promise<Pick<StreamLifetime, 'erasedThrough' | 'erasedAgainThrough'>> {
-    const { database, lifetime } = this.#parts;
+    const { database, lifetime } = this.#options;
     const life = await lifetime.stream(stream);
     if (lifetime.kind === 'two_phase' || (await lifetime.log()) !== null) return life;
     // Without retention and archive, only the database knows of an erasure.
@@ -102,7 +102,7 @@ export class Timelines {
    * or null if there is none. It is never below the ops that are left.
    */
   async headBeforeRestore(stream: string, sinceMs: number): Promise<bigint | null> {
-    const { lifetime } = this.#parts;
+    const { lifetime } = this.#options;
     const log = await lifetime.log();
     const base = log?.bases.find((one) => one > (log.webhooksBase ?? 0n) && one / 1000n >= sinceMs);
     if (base === undefined) return null;
@@ -114,7 +114,7 @@ export class Timelines {
   async jumps(stream: string, after: bigint): Promise<Gap[]> {
     return after >= this.base
       ? []
-      : (await jumpsOf(this.#parts.lifetime, stream, this.#bases)).filter(([, to]) => to > after);
+      : (await jumpsOf(this.#options.lifetime, stream, this.#bases)).filter(([, to]) => to > after);
   }
 
   /**
@@ -122,7 +122,7 @@ export class Timelines {
    * none.
    */
   async lostAfter(stream: string, cursor: bigint): Promise<bigint | null> {
-    const { lifetime, database } = this.#parts;
+    const { lifetime, database } = this.#options;
     const base = this.#bases.find((one) => one >= cursor);
     if (base === undefined || base === cursor || cursor <= 0n) return null;
     const end = await lastBefore(lifetime, stream, base);
@@ -134,7 +134,7 @@ export class Timelines {
 
   /** Returns the seqs before the last op of a timeline whose ops a backup may have lost by splitting a transaction. */
   async holes(stream: string, last: bigint): Promise<readonly Gap[]> {
-    const { lifetime, database } = this.#parts;
+    const { lifetime, database } = this.#options;
     if (lifetime.kind === 'transactional') return [];
     const after = highest(await database.floor(stream), ...this.#bases.filter((base) => base <= last));
     return after < last ? lifetime.holes(stream, after, last) : [];

@@ -1,8 +1,8 @@
 /** A copy of a log has the webhooks of its original, and must not call their receivers by accident (CON-8). */
 import type { LogLifetime, OpStore } from '@tidemark/op-store';
-import { changeLog, enabledLog, type LifetimeParts } from '../parts.ts';
+import { changeLog, enabledLog, type LifetimeOptions } from '../options.ts';
 
-type Parts = Pick<LifetimeParts, 'lifetime' | 'log'> & { readonly database: Pick<OpStore, 'streams'> };
+type Options = Pick<LifetimeOptions, 'lifetime' | 'log'> & { readonly database: Pick<OpStore, 'streams'> };
 
 export const WEBHOOKS_HELD =
   'webhooks send nothing, because this log was restored or has failed over: in production, run `tidemark log resume-webhooks`; if this is a restore drill, no action is needed';
@@ -12,7 +12,7 @@ export const holdsWebhooks = ({ bases, webhooksBase = 0n }: LogLifetime): boolea
   (bases.at(-1) ?? 0n) > webhooksBase;
 
 /** Declares the log to be production, until its next timeline. Returns whether webhooks were held. */
-export async function resumeWebhooks({ lifetime }: Pick<Parts, 'lifetime'>): Promise<boolean> {
+export async function resumeWebhooks({ lifetime }: Pick<Options, 'lifetime'>): Promise<boolean> {
   const log = await lifetime.log();
   if (log === null || !holdsWebhooks(log)) return false;
   await changeLog(lifetime, ({ bases }) => ({ webhooksBase: bases.at(-1)! }));
@@ -25,12 +25,12 @@ export async function resumeWebhooks({ lifetime }: Pick<Parts, 'lifetime'>): Pro
  * of production, and resumes the webhooks for all. An empty log does not count: a drill may restore into it later.
  */
 export class WebhookHold {
-  readonly #parts: Parts;
+  readonly #options: Options;
   #reason: string | null = 'the relay has not yet determined whether its log is a copy';
   #hasServedOriginal = false;
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
+  constructor(options: Options) {
+    this.#options = options;
   }
 
   /** Why the relay may not call receivers, or null if it may. */
@@ -40,7 +40,7 @@ export class WebhookHold {
 
   /** Throws the faults of the store, and then leaves the reason unchanged. */
   async refresh(): Promise<void> {
-    const { lifetime } = this.#parts;
+    const { lifetime } = this.#options;
     const log = await lifetime.log();
     if (log !== null && !this.#hasServedOriginal) {
       const isEmpty = await this.#isEmpty();
@@ -50,19 +50,19 @@ export class WebhookHold {
       return;
     }
     this.#reason = null;
-    if (log !== null && holdsWebhooks(log) && (await resumeWebhooks(this.#parts)))
-      this.#parts.log.warn({}, 'the log began a timeline while this relay ran, as in a failover: webhooks continue');
+    if (log !== null && holdsWebhooks(log) && (await resumeWebhooks(this.#options)))
+      this.#options.log.warn({}, 'the log began a timeline while this relay ran, as in a failover: webhooks continue');
   }
 
   /** DynamoDB restores only into new tables, and lists streams by a scan, which a relay need not be allowed. */
   async #isEmpty(): Promise<boolean> {
-    const { database, lifetime } = this.#parts;
+    const { database, lifetime } = this.#options;
     return lifetime.kind === 'transactional' && (await database.streams(null, 1)).length === 0;
   }
 
   /** A standby looks like its original, but refuses the write. Once it accepts writes, it is recognised as a copy. */
   async #isOriginal(): Promise<boolean> {
-    const { lifetime } = this.#parts;
+    const { lifetime } = this.#options;
     await changeLog(lifetime, () => ({}));
     await lifetime.beginTimeline();
     return !holdsWebhooks(await enabledLog(lifetime));

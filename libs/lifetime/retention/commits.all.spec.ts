@@ -1,5 +1,5 @@
 import { changeConsumer, type ConsumerStore } from '@tidemark/op-store';
-import { changeStream } from '../parts.ts';
+import { changeStream } from '../options.ts';
 import { Rig } from '../testing/rig.ts';
 import { sqlitePlace } from '../testing/sqlite-place.ts';
 

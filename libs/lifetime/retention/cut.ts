@@ -11,7 +11,7 @@ import {
   type StreamLifetime,
 } from '@tidemark/op-store';
 import { I64_MAX } from '@tidemark/wire';
-import { changeStream, enabledLog, type LifetimeParts, provedPage } from '../parts.ts';
+import { changeStream, enabledLog, type LifetimeOptions, provedPage } from '../options.ts';
 import { noteLayout } from '../restore/noted-layout.ts';
 import { arrivalWithoutId, deletedEventsWith } from '../restore/restored-events.ts';
 import { chained, fileOf, lineOf, SegmentDraft } from '../read/segment.ts';
@@ -29,7 +29,7 @@ import { agedThrough, consumerHolder, headNote, type Holder, holdersOf, noted, r
 import type { RetentionRule } from './rules.ts';
 import { printOf, CutSweep } from './sweep.ts';
 
-export interface CutParts extends LifetimeParts {
+export interface CutOptions extends LifetimeOptions {
   readonly consumers: Pick<ConsumerStore, 'ofStream' | 'save'>;
   /**
    * The number of ops in a full segment (default 10,000), and in one transaction of a cut (default: the store's pace,
@@ -54,7 +54,10 @@ const PART_OPS = 250;
  * Returns the number of ops in a full segment. A segment without a file is smaller, because it is deleted in one
  * transaction.
  */
-export function segmentOpsOf({ segmentOps = SEGMENT_OPS, partOps = PART_OPS }: CutParts, rule: RetentionRule): number {
+export function segmentOpsOf(
+  { segmentOps = SEGMENT_OPS, partOps = PART_OPS }: CutOptions,
+  rule: RetentionRule,
+): number {
   return rule.deletes ? partOps : segmentOps;
 }
 
@@ -74,7 +77,7 @@ export function segmentOpsOf({ segmentOps = SEGMENT_OPS, partOps = PART_OPS }: C
 export class StreamCut {
   held: BlockingReader | null = null;
   hasWrittenFiles = false;
-  readonly #parts: CutParts;
+  readonly #options: CutOptions;
   readonly #stream: string;
   readonly #rule: RetentionRule;
   /** The newest op when the work began. It and later ops stay, so the work ends. */
@@ -90,21 +93,21 @@ export class StreamCut {
   /** Why some ops could not be listed. The ops before them are still cut. */
   #unreadable: Fault | null = null;
 
-  constructor(parts: CutParts, stream: string, head: bigint, rule: RetentionRule) {
-    this.#parts = parts;
+  constructor(options: CutOptions, stream: string, head: bigint, rule: RetentionRule) {
+    this.#options = options;
     this.#stream = stream;
     this.#head = head;
     this.#rule = rule;
-    const { lifetime } = parts;
-    this.#segmentOps = segmentOpsOf(parts, rule);
-    this.#sweep = lifetime.kind === 'two_phase' ? new CutSweep({ ...parts, lifetime }, stream) : null;
+    const { lifetime } = options;
+    this.#segmentOps = segmentOpsOf(options, rule);
+    this.#sweep = lifetime.kind === 'two_phase' ? new CutSweep({ ...options, lifetime }, stream) : null;
   }
 
   /** Notes the time of the head. Call it before `run`. */
   async note(): Promise<void> {
-    const atMs = this.#parts.clock.now();
+    const atMs = this.#options.clock.now();
     const ruled = { head: this.#head, rule: this.#rule };
-    const life = await changeStream(this.#parts.lifetime, this.#stream, (life) => headNote(life, ruled, atMs));
+    const life = await changeStream(this.#options.lifetime, this.#stream, (life) => headNote(life, ruled, atMs));
     this.#aged = agedThrough(life, this.#rule, this.#head, atMs);
   }
 
@@ -114,7 +117,7 @@ export class StreamCut {
    */
   async run(mayGoOn: () => Promise<boolean>): Promise<number> {
     while (await mayGoOn()) {
-      const life = await this.#parts.lifetime.stream(this.#stream);
+      const life = await this.#options.lifetime.stream(this.#stream);
       const step = await this.#decide(life);
       switch (step.kind) {
         case 'erased':
@@ -160,8 +163,8 @@ export class StreamCut {
         ...readings,
         life,
         rule: this.#rule,
-        store: this.#parts.lifetime.kind,
-        hasArchive: this.#parts.archive !== null,
+        store: this.#options.lifetime.kind,
+        hasArchive: this.#options.archive !== null,
         segmentOps: this.#segmentOps,
         head: this.#head,
         aged: this.#aged,
@@ -175,7 +178,7 @@ export class StreamCut {
   }
 
   async #read(what: keyof Readings, life: StreamLifetime, { oldest }: Readings): Promise<Readings> {
-    const { lifetime, clock } = this.#parts;
+    const { lifetime, clock } = this.#options;
     switch (what) {
       case 'unswept':
         return { unswept: await lifetime.lastOp(this.#stream, life.floor) };
@@ -185,7 +188,7 @@ export class StreamCut {
         return { newestOp: await lifetime.lastOp(this.#stream, I64_MAX) };
       case 'holders': {
         const holders = await this.#holdersOf(this.#stream, life);
-        const table = await new Layouts(this.#parts.database).tableOfPartition(this.#stream);
+        const table = await new Layouts(this.#options.database).tableOfPartition(this.#stream);
         // Whoever reads the table, and has not begun this partition, needs all of it (PAR-7).
         for (const one of table === null ? [] : await this.#holdersOf(table, await lifetime.stream(table)))
           if (!holders.some(({ kind, name }) => kind === one.kind && name === one.name))
@@ -203,10 +206,10 @@ export class StreamCut {
   }
 
   async #holdersOf(stream: string, life: StreamLifetime): Promise<Holder[]> {
-    const holders = holdersOf(life, (await enabledLog(this.#parts.lifetime)).folds, this.#parts.clock.now());
+    const holders = holdersOf(life, (await enabledLog(this.#options.lifetime)).folds, this.#options.clock.now());
     // Consumers must be read after the lifetime: see `keepingAbove`. They can read archived ops, so they hold back only
     // a deletion.
-    const consumers = this.#rule.deletes ? await this.#parts.consumers.ofStream(stream) : [];
+    const consumers = this.#rule.deletes ? await this.#options.consumers.ofStream(stream) : [];
     return [...holders, ...consumers.map((consumer) => consumerHolder(consumer, life))];
   }
 
@@ -237,7 +240,7 @@ export class StreamCut {
    * interrupted.
    */
   async #chainAtFloor({ floor }: StreamLifetime, segment: Segment): Promise<string> {
-    const { archive } = this.#parts;
+    const { archive } = this.#options;
     if (floor <= segment.after) return checkSegment(archive, this.#stream, segment).then(() => segment.prev);
     const text = await readSegment(archive, this.#stream, segment);
     return [...text.lines(0n, floor)].reduce(chained, segment.prev);
@@ -245,10 +248,10 @@ export class StreamCut {
 
   /** Takes the oldest segment above the floor and all later ones off the list, so that they are written again. */
   async #unlist(life: StreamLifetime, segment: Pick<Segment, 'after' | 'prev'>, reason: string): Promise<void> {
-    const { version, erasedThrough } = await this.#parts.lifetime.stream(this.#stream);
+    const { version, erasedThrough } = await this.#options.lifetime.stream(this.#stream);
     if (version !== life.version || erasedThrough !== life.erasedThrough) return;
     if (segment.after < life.floor || this.#hasUnlisted) throw new Fault('corrupt', reason);
-    this.#parts.log.warn({ stream: this.#stream, reason }, 'segments are written again from the database');
+    this.#options.log.warn({ stream: this.#stream, reason }, 'segments are written again from the database');
     const emptied = { listed: segment.after, chain: segment.prev, keptOps: 0, keptBytes: 0, lookAt: 0n };
     this.#hasUnlisted = await this.#save({ ...life, ...emptied });
   }
@@ -256,7 +259,7 @@ export class StreamCut {
   /** A backup of DynamoDB may have the end of the list without its segment. */
   async #unlistTorn(life: StreamLifetime): Promise<void> {
     const { floor, listStart } = life;
-    const before = floor > listStart ? await this.#parts.lifetime.segmentAbove(this.#stream, floor - 1n) : null;
+    const before = floor > listStart ? await this.#options.lifetime.segmentAbove(this.#stream, floor - 1n) : null;
     const reason = `no segment is listed for seq ${floor + 1n}`;
     return this.#unlist(life, { after: floor, prev: before?.chain ?? CHAIN_START }, reason);
   }
@@ -264,15 +267,15 @@ export class StreamCut {
   async #cut(life: StreamLifetime, segment: Segment, seqs: readonly bigint[]): Promise<void> {
     const first = seqs.findIndex((seq) => seq > life.floor);
     const { ops, packedOps } = await this.#pace('cut', life.floor);
-    const partOps = this.#parts.partOps ?? Math.max(ops, packedOps);
-    const part = seqs.slice(first, this.#parts.lifetime.kind === 'two_phase' ? undefined : first + partOps);
+    const partOps = this.#options.partOps ?? Math.max(ops, packedOps);
+    const part = seqs.slice(first, this.#options.lifetime.kind === 'two_phase' ? undefined : first + partOps);
     const next = { ...raised(life, segment, part.at(-1)!), archivedOps: life.archivedOps + part.length };
-    if (await this.#save(next, { cut: { after: life.floor } })) this.#parts.metrics.cut('archived', part.length);
+    if (await this.#save(next, { cut: { after: life.floor } })) this.#options.metrics.cut('archived', part.length);
   }
 
   async #delete(life: StreamLifetime, segment: Segment): Promise<void> {
     // Claims are answered from the segment, and a restored table may lack some of its ops.
-    if (segment.prints && (await enabledLog(this.#parts.lifetime)).bases.some((base) => segment.last <= base)) {
+    if (segment.prints && (await enabledLog(this.#options.lifetime)).bases.some((base) => segment.last <= base)) {
       const { chain } = await this.#draft(
         { ...life, listed: segment.after, chain: segment.prev },
         segment.last,
@@ -281,7 +284,7 @@ export class StreamCut {
       if (chain !== segment.chain) return this.#unlist(life, segment, 'the restored database differs');
     }
     const snapshot = this.#rule.snapshot?.replaceAll('{stream}', encodeURIComponent(this.#stream)) ?? null;
-    const deletedEvents = deletedEventsWith(life, segment, this.#parts.clock.now());
+    const deletedEvents = deletedEventsWith(life, segment, this.#options.clock.now());
     const next = {
       ...raised(life, segment, segment.last),
       ruleDeletedThrough: segment.last,
@@ -289,12 +292,12 @@ export class StreamCut {
       snapshot,
       archivedOps: 0,
     };
-    if (await this.#save(next, { cut: { after: life.floor } })) this.#parts.metrics.cut('deleted', segment.ops);
+    if (await this.#save(next, { cut: { after: life.floor } })) this.#options.metrics.cut('deleted', segment.ops);
   }
 
   /** To catch up, a deleting rule takes larger segments of ops that are in packs, which are cheap to remove. */
   async #draftOps({ listed }: StreamLifetime): Promise<number> {
-    const isPaced = this.#rule.deletes && this.#parts.partOps === undefined;
+    const isPaced = this.#rule.deletes && this.#options.partOps === undefined;
     const packedOps = isPaced ? (await this.#pace('cut', listed)).packedOps : 0;
     return Math.max(this.#segmentOps, this.#isBehind ? packedOps : 0);
   }
@@ -313,11 +316,11 @@ export class StreamCut {
   }
 
   async #writeSegment(life: StreamLifetime, draft: SegmentDraft): Promise<void> {
-    const { lifetime, archive } = this.#parts;
+    const { lifetime, archive } = this.#options;
     // If another relay has cut in the meantime, the draft has mistaken those ops for burned seqs.
     if ((await lifetime.stream(this.#stream)).listed !== life.listed) return;
     const { deletes } = this.#rule;
-    if (archive !== null && !deletes && !this.hasWrittenFiles) await noteLayout(this.#parts, archive, this.#stream);
+    if (archive !== null && !deletes && !this.hasWrittenFiles) await noteLayout(this.#options, archive, this.#stream);
     const content = lifetime.kind === 'two_phase' && {
       burned: draft.burned,
       ...(deletes && { prints: draft.lines().map(printOf) }),
@@ -339,7 +342,7 @@ export class StreamCut {
   }
 
   async #writeFile(draft: SegmentDraft): Promise<Segment> {
-    const { archive } = this.#parts;
+    const { archive } = this.#options;
     const { segment, file } = await draft.pack(this.#stream, this.#isBehind);
     await archive?.put(fileOf(this.#stream, segment), file);
     this.hasWrittenFiles = true;
@@ -348,7 +351,7 @@ export class StreamCut {
   }
 
   async #finish(mayGoOn: () => Promise<boolean>): Promise<number> {
-    const { lifetime, clock } = this.#parts;
+    const { lifetime, clock } = this.#options;
     const { idsMs } = this.#rule;
     const heldSinceMs = this.held?.sinceMs ?? null;
     const life = await changeStream(lifetime, this.#stream, (life) => {
@@ -372,11 +375,11 @@ export class StreamCut {
    * `corrupt` at an op that cannot be read.
    */
   async #eachOp(after: bigint, through: bigint, visit: (op: SequencedOp) => boolean): Promise<void> {
-    const { lifetime, clock, sleeper } = this.#parts;
+    const { lifetime, clock, sleeper } = this.#options;
     for (let from = after; from < through;) {
       const startedAtMs = clock.monotonic();
       const limit = Number(lowest(BigInt((await this.#pace('read')).ops), through - from));
-      const page = await provedPage(this.#parts, this.#stream, from, limit, SEGMENT_BYTES);
+      const page = await provedPage(this.#options, this.#stream, from, limit, SEGMENT_BYTES);
       for (const seen of page) {
         if (seen.seq > through) return;
         if (seen.op === null) throw new Fault('corrupt', seen.problem);
@@ -390,7 +393,7 @@ export class StreamCut {
   }
 
   async #pace(step: 'read' | 'cut', after?: bigint): Promise<Omit<CutPace, 'isBehind'>> {
-    const { lifetime } = this.#parts;
+    const { lifetime } = this.#options;
     if (lifetime.kind !== 'transactional' || !lifetime.pace) return { ops: PART_OPS, packedOps: 0 };
     const pace = await lifetime.pace(step, after === undefined ? undefined : { stream: this.#stream, after });
     this.#isBehind = pace.isBehind;
@@ -398,15 +401,15 @@ export class StreamCut {
   }
 
   async #save(life: StreamLifetime, effect?: LifetimeEffect): Promise<boolean> {
-    const startedAtMs = this.#parts.clock.monotonic();
-    const isSaved = await this.#parts.lifetime.save(this.#stream, life, effect);
+    const startedAtMs = this.#options.clock.monotonic();
+    const isSaved = await this.#options.lifetime.save(this.#stream, life, effect);
     await this.#rest(startedAtMs);
     return isSaved;
   }
 
   /** Pauses for as long as the step took, at most a second, to leave the log to appends, unless they outrun the cut. */
   #rest(startedAtMs: number): Promise<void> {
-    const { clock, sleeper } = this.#parts;
+    const { clock, sleeper } = this.#options;
     return sleeper.sleep(this.#isBehind ? 0 : Math.min(clock.monotonic() - startedAtMs, 1000));
   }
 }

@@ -1,5 +1,5 @@
 import { asFault, Fault } from '@tidemark/kernel';
-import type { LifetimeParts } from '../parts.ts';
+import type { LifetimeOptions } from '../options.ts';
 import { noteLayout } from '../restore/noted-layout.ts';
 import { noteErasure, purge } from './erasure.ts';
 import type { ArchiveClaimer } from './ownership.ts';
@@ -8,8 +8,8 @@ import type { ArchiveClaimer } from './ownership.ts';
  * Like `OpStore.erase`, but also removes segments and remembered ids (LIF-10). `claim` claims the archive. Throws
  * `conflict`, and erases nothing, if this relay may not change the archive.
  */
-export async function erase(parts: LifetimeParts, claim: ArchiveClaimer, stream: string): Promise<bigint> {
-  const { database, lifetime, archive } = parts;
+export async function erase(options: LifetimeOptions, claim: ArchiveClaimer, stream: string): Promise<bigint> {
+  const { database, lifetime, archive } = options;
   await database.assertErasable?.();
   const log = await lifetime.log();
   if (log === null) return database.erase(stream);
@@ -18,13 +18,13 @@ export async function erase(parts: LifetimeParts, claim: ArchiveClaimer, stream:
   const head = await database.head(stream);
   if (head === 0n) return 0n;
   if (archive !== null) {
-    await noteLayout(parts, archive, stream);
-    await noteErasure(archive, { stream, through: head, base: log.bases.at(-1) ?? 0n, atMs: parts.clock.now() });
+    await noteLayout(options, archive, stream);
+    await noteErasure(archive, { stream, through: head, base: log.bases.at(-1) ?? 0n, atMs: options.clock.now() });
   }
   const stored = await database.erase(stream);
   try {
     const { archivedOps, listStart, erasedThrough } = await lifetime.stream(stream);
-    await purge(parts, stream);
+    await purge(options, stream);
     return stored + BigInt(listStart < erasedThrough ? archivedOps : 0);
   } catch (cause) {
     const { code, message } = asFault(cause);

@@ -1,7 +1,7 @@
 import type { Archive } from '@tidemark/archive';
 import { Fault } from '@tidemark/kernel';
 import { NO_LIFETIME } from '@tidemark/op-store';
-import { changeStream, type LifetimeParts, membersOf } from '../parts.ts';
+import { changeStream, type LifetimeOptions, membersOf } from '../options.ts';
 import { folderOf, rangeOf } from '../read/segment.ts';
 
 const ERASED = 'erased.json';
@@ -20,7 +20,7 @@ export interface Erasure {
  * Removes what the last erasure has left: the segment list, the ids and the files, in this order. Returns the seq of
  * that erasure. It is idempotent.
  */
-export async function purge({ lifetime, archive }: LifetimeParts, stream: string): Promise<bigint> {
+export async function purge({ lifetime, archive }: LifetimeOptions, stream: string): Promise<bigint> {
   const { listStart } = await changeStream(lifetime, stream, (life) => {
     const { version, listStart, erasedThrough, erasedAtMs, erasedAgainThrough, erasureWarning, folds, readers, jumps } =
       life;

@@ -9,7 +9,7 @@
 import type { Segment, StreamHead, StreamLifetime } from '@tidemark/op-store';
 import { changeEach, readLifetimes, shortRanges } from '../pages.ts';
 import { lineOf, SegmentDraft } from '../read/segment.ts';
-import { type CutParts, segmentOpsOf } from './cut.ts';
+import { type CutOptions, segmentOpsOf } from './cut.ts';
 import { type CutStep, nextStep, type Readings } from './cut-step.ts';
 import { agedThrough, hasIdsWork, headNote } from './due.ts';
 import type { RetentionRule } from './rules.ts';
@@ -19,15 +19,15 @@ export interface RuledStream extends StreamHead {
 }
 
 /** Notes the heads, and returns the streams that need a StreamCut. It changes no op and no segment. */
-export async function withoutIdle(parts: CutParts, page: readonly RuledStream[]): Promise<RuledStream[]> {
-  const nowMs = parts.clock.now();
+export async function withoutIdle(options: CutOptions, page: readonly RuledStream[]): Promise<RuledStream[]> {
+  const nowMs = options.clock.now();
   const ruled = new Map(page.map((one) => [one.stream, one]));
-  const lives = await readLifetimes(parts, [...ruled.keys()]);
-  await changeEach(parts, lives, (life, stream) => headNote(life, ruled.get(stream)!, nowMs));
+  const lives = await readLifetimes(options, [...ruled.keys()]);
+  await changeEach(options, lives, (life, stream) => headNote(life, ruled.get(stream)!, nowMs));
 
   const readings = new Map<string, Readings>();
   const stepOf = (stream: string) =>
-    firstStep(parts, ruled.get(stream)!, lives.get(stream)!, readings.get(stream), nowMs);
+    firstStep(options, ruled.get(stream)!, lives.get(stream)!, readings.get(stream), nowMs);
   const asking = (...wanted: (keyof Readings)[]) =>
     page.filter(({ stream }) => {
       const step = stepOf(stream);
@@ -35,13 +35,13 @@ export async function withoutIdle(parts: CutParts, page: readonly RuledStream[])
     });
 
   const listing = asking('oldest').map(({ stream }) => ({ stream, after: lives.get(stream)!.floor }));
-  const oldest: (Segment | null)[] = await parts.lifetime.segmentsAbove(listing);
+  const oldest: (Segment | null)[] = await options.lifetime.segmentsAbove(listing);
   for (const [nth, { stream }] of listing.entries()) readings.set(stream, { oldest: oldest[nth] ?? null });
 
   const ends = asking('agedDraft', 'longestDraft');
   const ranges = ends.map(({ stream, head }) => ({ stream, after: lives.get(stream)!.listed, through: head - 1n }));
   const steps = new Map<string, CutStep>();
-  for await (const { stream, after, ops } of shortRanges(parts, ranges)) {
+  for await (const { stream, after, ops } of shortRanges(options, ranges)) {
     if (!ops.every((one) => one.op !== null)) continue;
     const draft = new SegmentDraft(after, lives.get(stream)!.chain);
     for (const op of ops) draft.add(op.seq, lineOf(op));
@@ -58,7 +58,7 @@ export async function withoutIdle(parts: CutParts, page: readonly RuledStream[])
     return (kind !== 'done' && kind !== 'look_later') || life.heldSinceMs !== null || hasIdsWork(life, rule, nowMs);
   });
   const decidedAt = new Map([...lives].map(([stream, { version }]) => [stream, version]));
-  await changeEach(parts, lives, ({ version }, stream) => {
+  await changeEach(options, lives, ({ version }, stream) => {
     const step = steps.get(stream);
     return step?.kind === 'look_later' && version === decidedAt.get(stream) ? { lookAt: step.lookAt } : null;
   });
@@ -66,7 +66,7 @@ export async function withoutIdle(parts: CutParts, page: readonly RuledStream[])
 }
 
 function firstStep(
-  parts: CutParts,
+  options: CutOptions,
   { head, rule }: RuledStream,
   life: StreamLifetime,
   readings: Readings | undefined,
@@ -76,9 +76,9 @@ function firstStep(
     ...readings,
     life,
     rule,
-    store: parts.lifetime.kind,
-    hasArchive: parts.archive !== null,
-    segmentOps: segmentOpsOf(parts, rule),
+    store: options.lifetime.kind,
+    hasArchive: options.archive !== null,
+    segmentOps: segmentOpsOf(options, rule),
     head,
     aged: agedThrough(life, rule, head, nowMs),
     compared: null,

@@ -1,6 +1,6 @@
 import { Fault, highest } from '@tidemark/kernel';
 import { randomToken, type StreamLifetime } from '@tidemark/op-store';
-import { changeStream, type LifetimeParts } from '../parts.ts';
+import { changeStream, type LifetimeOptions } from '../options.ts';
 import { Gone } from '../read/whole-log.ts';
 
 /** The lease is far longer than any write may take. */
@@ -16,19 +16,19 @@ const HOLD_MS = 600_000;
  * above the cursor are deleted already.
  */
 export async function keepingAbove<T>(
-  parts: LifetimeParts,
+  options: LifetimeOptions,
   stream: string,
   cursor: bigint,
   write: () => Promise<T>,
 ): Promise<T> {
-  const { lifetime, clock, random } = parts;
+  const { lifetime, clock, random } = options;
   const name = `consumer:${randomToken(random)}`;
   const othersOf = ({ readers }: StreamLifetime) =>
     readers.filter((reader) => reader.name !== name && reader.untilMs > clock.now());
   const isBelowDeleted = (life: StreamLifetime): boolean =>
     highest(cursor, life.erasedThrough) < life.ruleDeletedThrough;
 
-  if (await mayBeCut(parts, stream)) {
+  if (await mayBeCut(options, stream)) {
     await changeStream(lifetime, stream, (life) => {
       if (isBelowDeleted(life)) throw new Gone(life);
       return { readers: [...othersOf(life), { name, through: cursor, untilMs: clock.now() + HOLD_MS }] };
@@ -36,7 +36,7 @@ export async function keepingAbove<T>(
   }
   // If this throws, the row may still be written later, so the lease runs out by itself.
   const result = await write();
-  if (!(await mayBeCut(parts, stream))) return result;
+  if (!(await mayBeCut(options, stream))) return result;
   const life = await changeStream(lifetime, stream, (life) => ({ readers: othersOf(life) }));
   if (!isBelowDeleted(life)) return result;
   const what = `the cursor was set, but ops up to ${life.ruleDeletedThrough} were deleted meanwhile`;
@@ -44,7 +44,7 @@ export async function keepingAbove<T>(
 }
 
 /** A stream without ops must get no lifetime: `verify` would report that it has lost them. */
-async function mayBeCut({ database, lifetime }: LifetimeParts, stream: string): Promise<boolean> {
+async function mayBeCut({ database, lifetime }: LifetimeOptions, stream: string): Promise<boolean> {
   const log = await lifetime.log();
   return log !== null && log.firstRunMs !== null && (await database.head(stream)) > 0n;
 }

@@ -2,7 +2,7 @@
 import type { Archive } from '@tidemark/archive';
 import type { Gap, Segment, StreamLifetime } from '@tidemark/op-store';
 import { goneThrough, readLifetimes, pagesOf, shortLists } from '../pages.ts';
-import type { LifetimeParts } from '../parts.ts';
+import type { LifetimeOptions } from '../options.ts';
 import { fileOf, folderOf, rangeOf } from '../read/segment.ts';
 import { notedErasure, purge } from './erasure.ts';
 
@@ -25,10 +25,14 @@ export interface Glance {
  * Yields a quick check of each stream that has ops, in the store's order. A page of streams takes a fixed number of
  * statements.
  */
-export async function* glances(parts: LifetimeParts, archive: Archive, after: string | null): AsyncGenerator<Glance> {
-  for await (const page of pagesOf((last, limit) => parts.database.streams(last, limit, 'store'), after)) {
+export async function* glances(
+  options: LifetimeOptions,
+  archive: Archive,
+  after: string | null,
+): AsyncGenerator<Glance> {
+  for await (const page of pagesOf((last, limit) => options.database.streams(last, limit, 'store'), after)) {
     const streams = page.map(({ stream }) => stream);
-    const lists = await shortLists(parts, await readLifetimes(parts, streams));
+    const lists = await shortLists(options, await readLifetimes(options, streams));
     for (const stream of streams) {
       const segments = lists.get(stream);
       yield { stream, isWhole: segments !== undefined && (await absentOf(archive, stream, segments)).length === 0 };
@@ -43,7 +47,11 @@ async function absentOf(archive: Archive, stream: string, segments: readonly Seg
   return segments.filter((one) => one.digest !== null && !files.has(fileOf(stream, one)));
 }
 
-export async function listedFiles({ lifetime }: LifetimeParts, archive: Archive, stream: string): Promise<ListedFiles> {
+export async function listedFiles(
+  { lifetime }: LifetimeOptions,
+  archive: Archive,
+  stream: string,
+): Promise<ListedFiles> {
   const life = await lifetime.stream(stream);
   const listed: Segment[] = [];
   for (let at = goneThrough(life); at < life.listed;) {
@@ -86,13 +94,13 @@ export function lostText(stream: string, lost: readonly Segment[]): string {
  * Repeats the stream's last erasure in an archive that has missed it (LIF-10). Returns true if it had missed it. Only
  * the owner of the archive may call this.
  */
-export async function purgeAgain(parts: LifetimeParts, archive: Archive, stream: string): Promise<boolean> {
-  const { listStart } = await parts.lifetime.stream(stream);
+export async function purgeAgain(options: LifetimeOptions, archive: Archive, stream: string): Promise<boolean> {
+  const { listStart } = await options.lifetime.stream(stream);
   if (listStart === 0n) return false;
   const folder = folderOf(stream);
   const hasFiles = (await archive.files(folder)).some((name) => (rangeOf(name)?.after ?? listStart) < listStart);
   if (!hasFiles && ((await notedErasure(archive, folder))?.through ?? 0n) >= listStart) return false;
-  await purge(parts, stream);
+  await purge(options, stream);
   return true;
 }
 
@@ -100,8 +108,8 @@ export async function purgeAgain(parts: LifetimeParts, archive: Archive, stream:
  * Calls `purgeAgain` for all erased streams, including those without a folder in the archive, because older backups of
  * the log need its erasure notes.
  */
-export async function purgeAllAgain(parts: LifetimeParts, archive: Archive): Promise<void> {
-  const { lifetime, log } = parts;
+export async function purgeAllAgain(options: LifetimeOptions, archive: Archive): Promise<void> {
+  const { lifetime, log } = options;
   for await (const stream of lifetime.kind === 'two_phase' ? lifetime.due.all() : await lifetime.erased())
-    if (await purgeAgain(parts, archive, stream)) log.warn({ stream }, 'erasure repeated in an older archive');
+    if (await purgeAgain(options, archive, stream)) log.warn({ stream }, 'erasure repeated in an older archive');
 }

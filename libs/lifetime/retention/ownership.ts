@@ -6,7 +6,7 @@
 import type { Archive } from '@tidemark/archive';
 import { Fault } from '@tidemark/kernel';
 import type { LogLifetime } from '@tidemark/op-store';
-import { changeLog, enabledLog, type LifetimeParts, membersOf } from '../parts.ts';
+import { changeLog, enabledLog, type LifetimeOptions, membersOf } from '../options.ts';
 import { glances, listedFiles, missingOf, purgeAllAgain } from './listed-files.ts';
 
 export const MARKER = 'archive.json';
@@ -69,7 +69,7 @@ export function obstacle(log: LogLifetime, marker: Marker | null): string | null
  * Begins a timeline if the archive shows that the log is a copy (LIF-12). Throws `conflict` if the log may not change
  * the archive.
  */
-export async function assertOwner({ lifetime }: LifetimeParts, archive: Archive): Promise<Marker | null> {
+export async function assertOwner({ lifetime }: LifetimeOptions, archive: Archive): Promise<Marker | null> {
   const { run } = await enabledLog(lifetime);
   const marker = await readMarker(archive);
   // The archive is unclaimed. This result also holds if another relay has claimed it just now.
@@ -85,10 +85,10 @@ export async function assertOwner({ lifetime }: LifetimeParts, archive: Archive)
  * recognised as copies. Throws the faults of `assertOwner`, and `conflict` if the archive is an older copy that lacks
  * files.
  */
-export async function claimArchive(parts: LifetimeParts, archive: Archive): Promise<void> {
-  const { lifetime, random } = parts;
+export async function claimArchive(options: LifetimeOptions, archive: Archive): Promise<void> {
+  const { lifetime, random } = options;
   const before = await enabledLog(lifetime);
-  const marker = await assertOwner(parts, archive);
+  const marker = await assertOwner(options, archive);
   let run = marker?.run ?? 0;
   if (marker === null) {
     const id = Buffer.from(random.bytes(16)).toString('hex');
@@ -96,9 +96,9 @@ export async function claimArchive(parts: LifetimeParts, archive: Archive): Prom
     await writeMarker(archive, named);
     run = named.run;
   } else if (isOlder(before, marker)) {
-    await checkOlder(parts, archive, marker, before);
+    await checkOlder(options, archive, marker, before);
     // Ownership is checked again, because the check above may have taken a long time.
-    await assertOwner(parts, archive);
+    await assertOwner(options, archive);
     await writeMarker(archive, before);
     run = before.run;
   }
@@ -115,12 +115,12 @@ export type ArchiveClaimer = (archive: Archive) => Promise<void>;
  * All callers that arrive during a claim share the next one. They cannot join the running claim, which would miss a
  * copy that was made since it began.
  */
-export function sharedClaim(parts: LifetimeParts): ArchiveClaimer {
+export function sharedClaim(options: LifetimeOptions): ArchiveClaimer {
   let running: Promise<unknown> = Promise.resolve();
   let next: Promise<void> | null = null;
   const begin: ArchiveClaimer = (archive) => {
     next = null;
-    const claim = claimArchive(parts, archive);
+    const claim = claimArchive(options, archive);
     running = Promise.allSettled([claim]);
     return claim;
   };
@@ -131,14 +131,14 @@ export function sharedClaim(parts: LifetimeParts): ArchiveClaimer {
  * Repeats the erasures that an older archive has missed, and refuses it if it lacks a listed file. Its marker is the
  * only sign of its age, and stays until both are done. Relays that overtake each other with their claims also get here.
  */
-async function checkOlder(parts: LifetimeParts, archive: Archive, marker: Marker, log: LogLifetime): Promise<void> {
-  parts.log.warn(
+async function checkOlder(options: LifetimeOptions, archive: Archive, marker: Marker, log: LogLifetime): Promise<void> {
+  options.log.warn(
     { archive_run: marker.run, log_run: log.run },
     'the archive is older than the log, so its files are checked: all relays need the same, newest TIDEMARK_ARCHIVE',
   );
-  await purgeAllAgain(parts, archive);
+  await purgeAllAgain(options, archive);
   let missing = 0;
-  for await (const { stream, isWhole } of glances(parts, archive, null))
-    if (!isWhole) missing += missingOf(await listedFiles(parts, archive, stream)).length;
+  for await (const { stream, isWhole } of glances(options, archive, null))
+    if (!isWhole) missing += missingOf(await listedFiles(options, archive, stream)).length;
   if (missing > 0) throw new Fault('conflict', `${OLDER}; it lacks ${missing} of the listed segments`);
 }

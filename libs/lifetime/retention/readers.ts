@@ -2,7 +2,7 @@ import { asFault, Fault, highest, lowest } from '@tidemark/kernel';
 import type { StreamLifetime, StreamOrder } from '@tidemark/op-store';
 import { awaitsTimeline, type ViewState, type Views } from '@tidemark/views';
 import { changeEach, readLifetimes, restingPagesOf } from '../pages.ts';
-import { changeLog, changeStream, enabledLog, type LifetimeParts } from '../parts.ts';
+import { changeLog, changeStream, enabledLog, type LifetimeOptions } from '../options.ts';
 import { Gone } from '../read/whole-log.ts';
 import { type Holder, holdersOf } from './due.ts';
 
@@ -18,10 +18,10 @@ export interface StreamHolders {
 
 /** Manages the readers and folds that keep ops in the database (LIF-4). */
 export class NamedReaders {
-  readonly #parts: LifetimeParts;
+  readonly #options: LifetimeOptions;
 
-  constructor(parts: LifetimeParts) {
-    this.#parts = parts;
+  constructor(options: LifetimeOptions) {
+    this.#options = options;
   }
 
   /**
@@ -29,7 +29,7 @@ export class NamedReaders {
    * `conflict` if the log has no retention or the stream has too many readers.
    */
   async hold(stream: string, name: string, through: bigint, leaseMs: number): Promise<number> {
-    const { database, lifetime, clock } = this.#parts;
+    const { database, lifetime, clock } = this.#options;
     await enabledLog(lifetime);
     if ((await database.head(stream)) === 0n) throw new Fault('not_found', 'the stream has no ops yet');
     const untilMs = clock.now() + leaseMs;
@@ -45,7 +45,7 @@ export class NamedReaders {
 
   /** Ends the reader's lease. It is idempotent. */
   async release(stream: string, name: string): Promise<void> {
-    await changeStream(this.#parts.lifetime, stream, ({ readers }) => {
+    await changeStream(this.#options.lifetime, stream, ({ readers }) => {
       const others = readers.filter((reader) => reader.name !== name);
       return others.length < readers.length ? { readers: others } : null;
     });
@@ -53,7 +53,7 @@ export class NamedReaders {
 
   /** Unregisters a fold. One that is still running registers again. Throws `not_found` if it is not registered. */
   async removeFold(name: string): Promise<void> {
-    await changeLog(this.#parts.lifetime, ({ folds }) => {
+    await changeLog(this.#options.lifetime, ({ folds }) => {
       if (!folds.includes(name)) throw new Fault('not_found', `no fold is registered as ${JSON.stringify(name)}`);
       return { folds: folds.filter((fold) => fold !== name) };
     });
@@ -64,7 +64,7 @@ export class NamedReaders {
    * on the last page.
    */
   async list(after: string | null, limit: number, order?: StreamOrder) {
-    const { database, lifetime, clock } = this.#parts;
+    const { database, lifetime, clock } = this.#options;
     const { folds } = await enabledLog(lifetime);
     const page = await database.streams(after, limit, order);
     const streams: StreamHolders[] = [];
@@ -88,7 +88,7 @@ const PAGE_STREAMS = 100;
 
 /** Registers a fold, and tells the log how far it has folded. */
 export class FoldReporter {
-  readonly #parts: LifetimeParts;
+  readonly #options: LifetimeOptions;
   readonly #name: string;
   readonly #views: Pick<Views, 'marks' | 'marksOf' | 'flush'>;
   readonly #streamRestMs: number;
@@ -111,8 +111,13 @@ export class FoldReporter {
   #hasTried = false;
 
   /** After a report of all streams, only changed ones are reported for `streamRestMs` times their number. */
-  constructor(parts: LifetimeParts, name: string, views: Pick<Views, 'marks' | 'marksOf' | 'flush'>, streamRestMs = 0) {
-    this.#parts = parts;
+  constructor(
+    options: LifetimeOptions,
+    name: string,
+    views: Pick<Views, 'marks' | 'marksOf' | 'flush'>,
+    streamRestMs = 0,
+  ) {
+    this.#options = options;
     this.#name = name;
     this.#views = views;
     this.#streamRestMs = streamRestMs;
@@ -125,7 +130,7 @@ export class FoldReporter {
   }
 
   async run(everyMs: number, signal: AbortSignal): Promise<void> {
-    const { sleeper, log } = this.#parts;
+    const { sleeper, log } = this.#options;
     let problem = '';
     while (!signal.aborted) {
       const isDone = await this.report(signal).catch((thrown: unknown) => {
@@ -143,7 +148,7 @@ export class FoldReporter {
 
   /** Runs one pass. Returns false if retention has never run, in which case the fold is at most registered. */
   async report(signal?: AbortSignal): Promise<boolean> {
-    const { lifetime } = this.#parts;
+    const { lifetime } = this.#options;
     const name = this.#name;
     const log = await lifetime.log();
     if (log === null) return false;
@@ -160,7 +165,7 @@ export class FoldReporter {
       this.#fullReportAtMs = -Infinity;
       this.#resumeAfter = null;
     }
-    if (this.#parts.clock.monotonic() >= this.#fullReportAtMs) await this.#reportAll(signal);
+    if (this.#options.clock.monotonic() >= this.#fullReportAtMs) await this.#reportAll(signal);
     else await this.#reportChanged(signal);
     for (const [stream, reports] of this.#folded) {
       if (reports > 1) this.#folded.set(stream, reports - 1);
@@ -170,12 +175,12 @@ export class FoldReporter {
   }
 
   async #reportAll(signal: AbortSignal | undefined): Promise<void> {
-    this.#fullReportAtMs = this.#parts.clock.monotonic();
+    this.#fullReportAtMs = this.#options.clock.monotonic();
     const from = this.#resumeAfter;
     // A page that fails twice must not hold up the streams before it.
     this.#resumeAfter = null;
     const list = (after: string | null, limit: number) => this.#views.marks(after ?? from, limit);
-    for await (const page of restingPagesOf(this.#parts, list, signal)) {
+    for await (const page of restingPagesOf(this.#options, list, signal)) {
       this.#fullReportAtMs += this.#streamRestMs * page.length;
       await this.#reportPage(page);
       this.#resumeAfter = page.at(-1)!.stream;
@@ -199,8 +204,8 @@ export class FoldReporter {
     // After lost commits, the rebuild that repairs the view needs all ops.
     for (const { stream, mark } of page) if (awaitsTimeline(mark, this.#base)) reached.set(stream, 0n);
     const reportedIn = ({ folds }: StreamLifetime) => folds.find((fold) => fold.name === name)?.through ?? 0n;
-    const lives = await readLifetimes(this.#parts, [...reached.keys()]);
-    await changeEach(this.#parts, lives, (life, stream) => {
+    const lives = await readLifetimes(this.#options, [...reached.keys()]);
+    await changeEach(this.#options, lives, (life, stream) => {
       const through = lowest(reached.get(stream)!, this.#before.get(stream) ?? reportedIn(life));
       if (life.version === 0n || through === reportedIn(life)) return null;
       return { folds: [...life.folds.filter((fold) => fold.name !== name), { name, through }] };

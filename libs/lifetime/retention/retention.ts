@@ -8,15 +8,15 @@ import {
 } from '@tidemark/op-store';
 import { I64_MAX } from '@tidemark/wire';
 import { restingPagesOf } from '../pages.ts';
-import { changeLog, changeStream, enabledLog, leaseWork } from '../parts.ts';
-import { type CutParts, type BlockingReader, StreamCut } from './cut.ts';
+import { changeLog, changeStream, enabledLog, leaseWork } from '../options.ts';
+import { type CutOptions, type BlockingReader, StreamCut } from './cut.ts';
 import { purge } from './erasure.ts';
 import { type RuledStream, withoutIdle } from './idle-streams.ts';
 import { assertOwner, claimArchive } from './ownership.ts';
 import { type RetentionRule, ruleFor } from './rules.ts';
 import { dueScan, SCAN_MS } from './scan.ts';
 
-export interface RetentionOptions extends CutParts {
+export interface RetentionOptions extends CutOptions {
   /**
    * Returns the current rules. While it rejects, nothing is archived or cut. Null if this relay has no retention file.
    */

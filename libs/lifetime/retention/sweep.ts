@@ -7,11 +7,11 @@ import {
   type TwoPhaseLifetimeStore,
   untilSaved,
 } from '@tidemark/op-store';
-import { enabledLog, type LifetimeParts } from '../parts.ts';
+import { enabledLog, type LifetimeOptions } from '../options.ts';
 import { lineOf, type SegmentText } from '../read/segment.ts';
 import { readSegment } from '../read/segment-cache.ts';
 
-interface SweepParts extends LifetimeParts {
+interface SweepOptions extends LifetimeOptions {
   readonly lifetime: TwoPhaseLifetimeStore;
 }
 
@@ -27,18 +27,18 @@ export const printOf = (line: string): string => hash('sha256', line, 'base64url
  * Any other op was stored late, by a relay that takes its seq before it writes, and is first appended again (LIF-9).
  */
 export class CutSweep {
-  readonly #parts: SweepParts;
+  readonly #options: SweepOptions;
   readonly #stream: string;
   #file: { readonly digest: string; readonly text: SegmentText } | null = null;
 
-  constructor(parts: SweepParts, stream: string) {
-    this.#parts = parts;
+  constructor(options: SweepOptions, stream: string) {
+    this.#options = options;
     this.#stream = stream;
   }
 
   /** Removes the oldest ops below the floor. `last` is the highest seq at or below the floor that the database has. */
   async step(life: StreamLifetime, last: bigint): Promise<void> {
-    const { database, lifetime } = this.#parts;
+    const { database, lifetime } = this.#options;
     const page = await database.readAhead(this.#stream, 0n, STEP_OPS, STEP_BYTES);
     const segment = await lifetime.segmentAbove(this.#stream, (page[0]?.seq ?? last) - 1n);
     const ops: SequencedOp[] = [];
@@ -53,20 +53,20 @@ export class CutSweep {
   async #wasCut({ ruleDeletedThrough }: StreamLifetime, segment: Segment | null, one: SequencedOp): Promise<boolean> {
     // The row of a deleted segment is removed after its ops, so only a restore brings such ops back.
     if (one.seq <= lowest(ruleDeletedThrough, segment?.after ?? ruleDeletedThrough))
-      return (await enabledLog(this.#parts.lifetime)).bases.some((base) => one.seq <= base);
+      return (await enabledLog(this.#options.lifetime)).bases.some((base) => one.seq <= base);
     if (segment === null || one.seq <= segment.after) {
-      const now = await this.#parts.lifetime.stream(this.#stream);
+      const now = await this.#options.lifetime.stream(this.#stream);
       if (one.seq <= highest(now.erasedThrough, now.ruleDeletedThrough)) return false;
       throw new Fault('unavailable', `stream ${JSON.stringify(this.#stream)} lists no segment for seq ${one.seq}`);
     }
     if (segment.digest === null) return segment.prints?.includes(printOf(lineOf(one))) ?? false;
     if (this.#file?.digest !== segment.digest)
-      this.#file = { digest: segment.digest, text: await readSegment(this.#parts.archive, this.#stream, segment) };
+      this.#file = { digest: segment.digest, text: await readSegment(this.#options.archive, this.#stream, segment) };
     return this.#file.text.lines(one.seq - 1n).next().value === lineOf(one);
   }
 
   async #appendAgain({ seq, op }: SequencedOp): Promise<void> {
-    const { database, lifetime, log } = this.#parts;
+    const { database, lifetime, log } = this.#options;
     const stream = this.#stream;
     // Its segment may only be missing because another relay or an erasure was faster.
     const [still] = await database.readAhead(stream, seq - 1n, 1);

@@ -6,7 +6,7 @@ import type { MoveProgress } from '../move/move.ts';
 import { recogniseCopy } from '../restore/copy.ts';
 import { holdsWebhooks, resumeWebhooks } from '../restore/webhook-hold.ts';
 import { NamedReaders } from '../retention/readers.ts';
-import { changeStream } from '../parts.ts';
+import { changeStream } from '../options.ts';
 import { beforeWrites, Killed, type MoveRig, seenOf } from './move-rig.ts';
 import { HOUR, idsOf, Rig } from './rig.ts';
 

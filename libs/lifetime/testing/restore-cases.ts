@@ -144,13 +144,13 @@ const recoverCases: readonly LifetimeCase[] = [
       await rig.log.erase('s');
       const later = eventAt(rig.time.now() + 1, 'later');
       const [restored, announceErasure] = [await rig.beside(copy), jest.fn(async () => true)];
-      const parts = { ...restored.parts, announceErasure };
-      await recogniseCopy(parts, undefined);
-      const timelines = new Timelines(parts);
+      const options = { ...restored.parts, announceErasure };
+      await recogniseCopy(options, undefined);
+      const timelines = new Timelines(options);
       await timelines.refresh();
-      await appendQueued(restored.log, parts, 's', [queued, later], timelines.base);
+      await appendQueued(restored.log, options, 's', [queued, later], timelines.base);
       expect([await restored.ids(), await timelines.lostAfter('s', 3n)]).toEqual([['later'], null]);
-      expect(await recover(parts)).toMatchObject({ erased: 1, warnings: [] });
+      expect(await recover(options)).toMatchObject({ erased: 1, warnings: [] });
       expect([await restored.ids(), announceErasure.mock.calls]).toEqual([['later'], [['s']]]);
     },
   },

@@ -4,7 +4,7 @@ import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import type { ConsumerStore, LifetimeStore, LogTransfer, OpStore, PrefixRegistry } from '@tidemark/op-store';
 import { readAll, someOps } from '@tidemark/op-store/testing';
 import { wholeLog } from '../read/whole-log.ts';
-import { type CutParts, StreamCut } from '../retention/cut.ts';
+import { type CutOptions, StreamCut } from '../retention/cut.ts';
 import { Retention } from '../retention/retention.ts';
 import { parseRules, type RetentionRule } from '../retention/rules.ts';
 import { verifyStream } from '../verify/verify.ts';
@@ -32,7 +32,7 @@ export interface Place {
 }
 
 /** Changes the stores so that the code above them follows a wrong rule. */
-export type WrongRule = (parts: CutParts, place: Place) => Partial<CutParts>;
+export type WrongRule = (options: CutOptions, place: Place) => Partial<CutOptions>;
 
 type Step = (stream: string) => Promise<unknown>;
 
@@ -45,7 +45,7 @@ export class Rig {
   readonly archive: MemoryArchive;
   readonly #random: SeededRandom;
   readonly #wrong: WrongRule | undefined;
-  parts!: CutParts;
+  parts!: CutOptions;
   consumers!: ConsumerStore;
   log!: OpStore;
   /** The number of calls to the methods of the database and its lifetime store. */
@@ -64,7 +64,7 @@ export class Rig {
     const { opStore, lifetime, consumers } = await this.place.open(this.time);
     this.consumers = this.#watched(consumers);
     await lifetime.enable();
-    const parts: CutParts = {
+    const options: CutOptions = {
       consumers: this.consumers,
       database: this.#watched(opStore),
       lifetime: this.#watched(lifetime),
@@ -77,7 +77,7 @@ export class Rig {
       log: { info() {}, warn() {} },
       metrics: { cut() {} },
     };
-    this.parts = { ...parts, ...this.#wrong?.(parts, this.place) };
+    this.parts = { ...options, ...this.#wrong?.(options, this.place) };
     this.log = wholeLog(this.parts);
     return this;
   }

@@ -1,5 +1,5 @@
 import { asFault } from '@tidemark/kernel';
-import type { LifetimeParts } from '../parts.ts';
+import type { LifetimeOptions } from '../options.ts';
 import { isOlder, obstacle, OLDER, readMarker } from '../retention/ownership.ts';
 
 /**
@@ -7,7 +7,10 @@ import { isOlder, obstacle, OLDER, readMarker } from '../retention/ownership.ts'
  * is. A backup that no relay has run on is merely behind, which is not a problem. It writes nothing, and throws if it
  * cannot check. Pass `mayBeCopy` if the log is meant to leave the archive to its original.
  */
-export async function archiveProblem({ archive, lifetime }: LifetimeParts, mayBeCopy = false): Promise<string | null> {
+export async function archiveProblem(
+  { archive, lifetime }: LifetimeOptions,
+  mayBeCopy = false,
+): Promise<string | null> {
   const before = await lifetime.log();
   if (archive === null || before === null) return null;
   try {

@@ -1,17 +1,17 @@
 import type { SequencedOp } from '@tidemark/op-store';
 import { idempotencyKey, type Op, parsePartitionName, parseStreamName, partitionOfKey } from '@tidemark/wire';
-import type { LifetimeParts } from '../parts.ts';
+import type { LifetimeOptions } from '../options.ts';
 
 /** Reports the events of a partition that the table counts twice, or would after a repeat (PAR-1). */
 export async function verifyPartition(
-  { found, ...parts }: LifetimeParts & { found(seq: bigint, problem: string): void },
+  { found, ...options }: LifetimeOptions & { found(seq: bigint, problem: string): void },
   partition: string,
   ops: readonly SequencedOp[],
 ): Promise<void> {
   const { table: stream, partitions } = parsePartitionName(partition)!;
   const { tenant, table } = parseStreamName(stream)!;
   const events = ops.filter(({ op }) => hasId(op));
-  const inOldStream = await eventsIn(parts, stream, events);
+  const inOldStream = await eventsIn(options, stream, events);
   for (const { seq, op } of events) {
     if (inOldStream.has(op.opId)) found(seq, `its event is also in ${stream}, so totals count it twice`);
     // The op id of a later occurrence of an id does not show its partition.
@@ -23,7 +23,7 @@ export async function verifyPartition(
 
 /** Returns the op ids of those events that the stream has. Events without an id are never the same. */
 export async function eventsIn(
-  { database, lifetime }: LifetimeParts,
+  { database, lifetime }: LifetimeOptions,
   stream: string,
   ops: readonly SequencedOp[],
 ): Promise<Set<string>> {

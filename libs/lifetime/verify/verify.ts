@@ -7,14 +7,14 @@ import {
   type SequencedOp,
   type StreamLifetime,
 } from '@tidemark/op-store';
-import { type LifetimeParts, provedPage } from '../parts.ts';
+import { type LifetimeOptions, provedPage } from '../options.ts';
 import { lineOf, opIn, type SegmentText } from '../read/segment.ts';
 import { readSegment } from '../read/segment-cache.ts';
 import { givenUpAt } from '../retention/listed-files.ts';
 import { Chain, lineOrFault, type Verified } from './chain.ts';
 import { verifyPartition } from './verify-partition.ts';
 
-export interface VerifyOptions extends LifetimeParts {
+export interface VerifyOptions extends LifetimeOptions {
   /** Called for each problem. */
   found(seq: bigint, problem: string): void;
   /** Called after each page. It may be slow, to throttle the check. */

@@ -4,8 +4,8 @@ import { claimSeq, type Op } from '@tidemark/wire';
 import type { AppendOutcome, ConditionalOutcome, ConditionFailed, OpStore } from '../port.ts';
 import { assertOneRound, contended, endOfAppend, mayBeRepeat, noSeqLeft, refusedRound } from './append-faults.ts';
 import { planRound, type RoundStart, type Round, ROUND_UNITS, type WaitingOp, writeUnits } from './append-round.ts';
-import { type ConditionParts, readHeadState } from './condition.ts';
-import { ClaimReader, findClaims, type ClaimLookup, type FindParts, type Sought, untilShown } from './find-stored.ts';
+import { type ConditionOptions, readHeadState } from './condition.ts';
+import { ClaimReader, findClaims, type ClaimLookup, type FindOptions, type Sought, untilShown } from './find-stored.ts';
 import type { DynamoLifetime } from './lifetime.ts';
 import { assertStreamId, claimItemBytes, fittingOf, opItemBytes } from './op-row.ts';
 import { type DynamoMetrics, RareWarning } from './report.ts';
@@ -14,7 +14,7 @@ import type { FailedClaim } from './settle-round.ts';
 import { type CachedStreamEnd, StreamEnds } from './stream-end.ts';
 import { Aborted, untilAborted } from './aborted.ts';
 
-export interface AppendParts extends ConditionParts, Runtime {
+export interface AppendOptions extends ConditionOptions, Runtime {
   readonly lifetime?: DynamoLifetime | undefined;
   readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly metrics: DynamoMetrics;
@@ -25,8 +25,8 @@ export interface AppendParts extends ConditionParts, Runtime {
 }
 
 /** See OpStore.append and appendIf. One append of a stream runs at a time in this process. */
-export function appender(parts: AppendParts): Pick<OpStore, 'append' | 'appendIf'> {
-  const { clock, log, streamsMax } = parts;
+export function appender(options: AppendOptions): Pick<OpStore, 'append' | 'appendIf'> {
+  const { clock, log, streamsMax } = options;
   const ends = new StreamEnds(streamsMax);
   const late = new RareWarning(
     clock,
@@ -35,7 +35,7 @@ export function appender(parts: AppendParts): Pick<OpStore, 'append' | 'appendIf
     'appends time out before DynamoDB stores them; one of the streams',
   );
   const throttles = new RareWarning(clock, log, 'rounds', 'DynamoDB throttles appends; one of the streams');
-  const shared = { ...parts, claims: new ClaimReader(parts.table, clock, log) };
+  const shared = { ...options, claims: new ClaimReader(options.table, clock, log) };
   const inTurn = async <T>(stream: string, signal: AbortSignal | undefined, run: (append: Append) => Promise<T>) => {
     try {
       const result = await ends.inTurn(stream, signal, (end) =>
@@ -47,7 +47,7 @@ export function appender(parts: AppendParts): Pick<OpStore, 'append' | 'appendIf
       if (asFault(thrown).code === 'deadline') late.happened(stream);
       throw thrown;
     } finally {
-      parts.lifetime?.due.wrote(stream);
+      options.lifetime?.due.wrote(stream);
     }
   };
   return {
@@ -122,7 +122,7 @@ const LOOK_AHEAD_OPS = 100;
  * show the ops, however it is cut. New ops after it cost one more read, once.
  */
 class Append {
-  readonly #parts: AppendParts & FindParts;
+  readonly #options: AppendOptions & FindOptions;
   readonly #throttles: RareWarning;
   readonly #stream: string;
   readonly #end: CachedStreamEnd;
@@ -141,13 +141,13 @@ class Append {
   #isHalfSeen = false;
 
   constructor(
-    parts: AppendParts & FindParts,
+    options: AppendOptions & FindOptions,
     throttles: RareWarning,
     stream: string,
     end: CachedStreamEnd,
     signal: AbortSignal | undefined,
   ) {
-    this.#parts = parts;
+    this.#options = options;
     this.#throttles = throttles;
     this.#stream = stream;
     this.#end = end;
@@ -171,7 +171,7 @@ class Append {
    */
   async runIf(ops: readonly Op[], head: bigint): Promise<ConditionalOutcome> {
     this.#waiting = pendingOf(this.#stream, ops);
-    assertOneRound(this.#waiting, this.#parts.maxOpsPerRound);
+    assertOneRound(this.#waiting, this.#options.maxOpsPerRound);
     try {
       return (await this.#roundsIf(head)) ?? { kind: 'appended', outcomes: this.#outcomes(ops) };
     } catch (thrown) {
@@ -191,7 +191,7 @@ class Append {
       }
       const waiting = this.#waiting;
       const standing = await this.#untilAborted((options) =>
-        readHeadState(this.#parts, this.#stream, waiting, expected, options),
+        readHeadState(this.#options, this.#stream, waiting, expected, options),
       );
       if (standing === null) {
         await this.#lose();
@@ -238,7 +238,7 @@ class Append {
   }
 
   async #round(): Promise<void> {
-    const { maxOpsPerRound } = this.#parts;
+    const { maxOpsPerRound } = this.#options;
     await this.#pause();
     const opsMax = this.#lostToOthers < LOST_TO_OTHERS_MAX ? maxOpsPerRound : 1;
     const unitsMax = this.#throttled < THROTTLED_MAX ? ROUND_UNITS.usual : ROUND_UNITS.safe;
@@ -248,11 +248,11 @@ class Append {
   }
 
   #pause(): Promise<void> {
-    return this.#sleep(this.#end.pauses.pauseMs(this.#parts.clock.monotonic()));
+    return this.#sleep(this.#end.pauses.pauseMs(this.#options.clock.monotonic()));
   }
 
   async #play(round: Round<Pending>): Promise<RoundResponse> {
-    const { clock, metrics } = this.#parts;
+    const { clock, metrics } = this.#options;
     const sentAtMs = clock.monotonic();
     const answer = await this.#send(round);
     if (answer.kind === 'stored') this.#end.pauses.stored(sentAtMs, clock.monotonic());
@@ -267,13 +267,13 @@ class Append {
    */
   async #position(): Promise<RoundStart & { readonly head: bigint }> {
     const end = this.#end;
-    const topOf = (options: SendOptions): Promise<bigint> => this.#parts.table.top(this.#stream, options);
+    const topOf = (options: SendOptions): Promise<bigint> => this.#options.table.top(this.#stream, options);
     const counterOf = async (options: SendOptions): Promise<bigint> =>
-      end.counter ?? (await this.#parts.table.counter(this.#stream, options)).next;
+      end.counter ?? (await this.#options.table.counter(this.#stream, options)).next;
     const [counter, first] = await this.#untilAborted((options) =>
       Promise.all([counterOf(options), end.isFloored ? null : topOf(options)]),
     );
-    const { lifetime } = this.#parts;
+    const { lifetime } = this.#options;
     // After a cut seq 1 is free, so no round would notice that the counter was lost.
     const needsTop = end.needsTop(counter) || (lifetime !== undefined && counter === 0n);
     const planned = end.plan(counter, needsTop ? (first ?? (await this.#untilAborted(topOf))) : null);
@@ -288,7 +288,7 @@ class Append {
   }
 
   async #send(round: Round<Pending>): Promise<RoundResponse> {
-    const { table, random, metrics } = this.#parts;
+    const { table, random, metrics } = this.#options;
     if (this.#signal?.aborted === true) throw new Aborted();
     let mayBeStored = true;
     const mayArrive = (may: boolean): void => void (mayBeStored = may);
@@ -382,9 +382,9 @@ class Append {
   async #find(
     sought: readonly (Sought & { readonly waiting: Pending })[],
   ): Promise<{ readonly stored: number; readonly found: number }> {
-    const findings = await this.#untilAborted((options) => findClaims(this.#parts, this.#stream, sought, options));
+    const findings = await this.#untilAborted((options) => findClaims(this.#options, this.#stream, sought, options));
     this.#isHalfSeen = findings.some(({ kind }) => kind === 'stored');
-    await this.#untilAborted((options) => untilShown(this.#parts, this.#stream, sought, findings, options));
+    await this.#untilAborted((options) => untilShown(this.#options, this.#stream, sought, findings, options));
     this.#isHalfSeen = false;
     let stored = 0;
     let found = 0;
@@ -403,7 +403,7 @@ class Append {
 
   #goUnclaimed(waiting: Pending, finding: ClaimLookup & { readonly kind: 'foreign' | 'dead' }): void {
     waiting.isClaimed = false;
-    this.#parts.metrics.collision();
+    this.#options.metrics.collision();
     const fields = { op: waiting.op.opId, owner: finding.opId, claim: waiting.claimSeq };
     if (finding.kind === 'foreign')
       return this.#warn(fields, 'an op is stored without a claim: the key of its claim belongs to another op id');
@@ -414,7 +414,7 @@ class Append {
   async #lose(shape?: BackoffShape): Promise<void> {
     this.#lost++;
     const waits = shape ?? (this.#lost === 1 ? LOST_ONCE : CONTENDED);
-    const { contentionRounds, clock, random } = this.#parts;
+    const { contentionRounds, clock, random } = this.#options;
     this.#end.pauses.lost(clock.monotonic());
     if (this.#lost > contentionRounds) throw this.#contended(`lost ${this.#lost} rounds in a row`, contentionRounds);
     await this.#sleep(backoffMs(this.#lost - 1, waits, random));
@@ -423,7 +423,7 @@ class Append {
   /** The next round begins with better knowledge than this one. */
   #goOn(): void {
     this.#lost = this.#lostToOthers = 0;
-    const roundsMax = this.#parts.contentionRounds * FRUITLESS_FACTOR;
+    const roundsMax = this.#options.contentionRounds * FRUITLESS_FACTOR;
     if (++this.#fruitless > roundsMax) throw this.#contended(`stored nothing in ${this.#fruitless} rounds`, roundsMax);
   }
 
@@ -443,11 +443,11 @@ class Append {
   }
 
   #warn(fields: Readonly<Record<string, unknown>>, message: string): void {
-    this.#parts.log.warn({ stream: this.#stream, ...fields }, message);
+    this.#options.log.warn({ stream: this.#stream, ...fields }, message);
   }
 
   async #sleep(ms: number): Promise<void> {
-    if (ms > 0) await this.#untilAborted(() => this.#parts.sleeper.sleep(ms, this.#signal));
+    if (ms > 0) await this.#untilAborted(() => this.#options.sleeper.sleep(ms, this.#signal));
   }
 
   #untilAborted<T>(calls: (options: SendOptions) => Promise<T>): Promise<T> {

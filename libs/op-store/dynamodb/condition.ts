@@ -10,7 +10,7 @@ import { COUNTER_SEQ, type Item, toCounter } from './op-row.ts';
 import type { OpsTable } from './ops-table.ts';
 import { snapshot } from './read.ts';
 
-export interface ConditionParts {
+export interface ConditionOptions {
   readonly table: OpsTable;
   readonly reader: Pick<OpStore, 'burnedThrough' | 'floor'>;
 }
@@ -36,7 +36,7 @@ export interface HeadState {
  * to a busy stream locks the counter.
  */
 export async function readHeadState(
-  { table, reader }: ConditionParts,
+  { table, reader }: ConditionOptions,
   stream: string,
   ops: readonly WaitingOp[],
   expected: bigint,
@@ -59,7 +59,7 @@ export async function readHeadState(
  * tore them out. No pull gets past them, so without this every conditional append to the stream would fail. An erasure
  * raises the floor before it removes an op.
  */
-async function isBurned(reader: ConditionParts['reader'], stream: string, after: bigint, head: bigint) {
+async function isBurned(reader: ConditionOptions['reader'], stream: string, after: bigint, head: bigint) {
   if (after > head || (await reader.floor(stream)) > after) return false;
   for (let at = after; at < head;) {
     const through = await reader.burnedThrough(stream, at);

@@ -22,10 +22,10 @@ import {
   TRUNCATED_THROUGH,
 } from './op-row.ts';
 import { assertStorable, registryKey } from './replicas.ts';
-import { deleteOps, type EraseParts, raise } from './streams.ts';
+import { deleteOps, type StreamEraseOptions, raise } from './streams.ts';
 import { LABEL_KEY, LOG_KEY, markIn } from './timelines.ts';
 
-export interface FillerParts extends EraseParts {
+export interface FillerOptions extends StreamEraseOptions {
   readonly registryTable: string;
   readonly lifetime: DynamoLifetime;
 }
@@ -43,16 +43,16 @@ interface Entry extends KeptId {
  * in the transactions: that would make those of all streams conflict.
  */
 export class DynamoFiller implements LogFiller {
-  readonly #parts: FillerParts;
+  readonly #options: FillerOptions;
   readonly #mark: MoveMark;
   readonly #ops: Items;
   readonly #registry: Items;
 
-  constructor(parts: FillerParts, mark: MoveMark) {
-    this.#parts = parts;
+  constructor(options: FillerOptions, mark: MoveMark) {
+    this.#options = options;
     this.#mark = mark;
-    this.#ops = new Items(parts.table.client, parts.table.name);
-    this.#registry = new Items(parts.table.client, parts.registryTable);
+    this.#ops = new Items(options.table.client, options.table.name);
+    this.#registry = new Items(options.table.client, options.registryTable);
   }
 
   assertHolds(stream: string): void {
@@ -99,7 +99,7 @@ export class DynamoFiller implements LogFiller {
 
   async #transact(stream: string, entries: readonly Entry[]): Promise<void> {
     if (entries.length === 0) return;
-    const { client, name: TableName } = this.#parts.table;
+    const { client, name: TableName } = this.#options.table;
     const claims = entries.map(({ opId, seq }): Put => {
       return {
         TableName,
@@ -123,13 +123,13 @@ export class DynamoFiller implements LogFiller {
 
   async removeOps(stream: string, through: bigint): Promise<void> {
     await this.#label();
-    await deleteOps(this.#parts, stream, through);
+    await deleteOps(this.#options, stream, through);
   }
 
   async removeIds(stream: string, through: bigint): Promise<void> {
     for (let from = -I64_MAX - 1n; from < 0n;) {
       await this.#label();
-      const { items, isLast } = await this.#parts.table.keysBetween(stream, from, -1n, ['op_id', 'op_seq']);
+      const { items, isLast } = await this.#options.table.keysBetween(stream, from, -1n, ['op_id', 'op_seq']);
       const old = items.filter((item) => toClaim(item).opSeq <= through);
       await mapConcurrent(old, CALLS_MAX, (claim) => this.#ops.remove(claim, 'op_seq'));
       from = isLast ? 0n : toSeq(items.at(-1)!) + 1n;
@@ -156,12 +156,12 @@ export class DynamoFiller implements LogFiller {
   async putStream(stream: string, head: bigint, life: StreamLifetime): Promise<void> {
     const { erasedThrough, ruleDeletedThrough, floor, listed, version } = life;
     await this.#label();
-    if (head > 0n) await raise(this.#parts, stream, 'next_seq', head);
-    if (erasedThrough > 0n) await raise(this.#parts, stream, ERASED_THROUGH, erasedThrough);
+    if (head > 0n) await raise(this.#options, stream, 'next_seq', head);
+    if (erasedThrough > 0n) await raise(this.#options, stream, ERASED_THROUGH, erasedThrough);
     if (version === 0n) return;
     await this.#removeSegments(stream, 0n, highest(erasedThrough, ruleDeletedThrough));
     await this.#removeSegments(stream, listed, I64_MAX);
-    if (floor > erasedThrough) await raise(this.#parts, stream, TRUNCATED_THROUGH, floor);
+    if (floor > erasedThrough) await raise(this.#options, stream, TRUNCATED_THROUGH, floor);
     await this.#registry.put(stateItem(lifetimeKey(stream), { ...life, version: version - 1n }));
   }
 
@@ -173,7 +173,7 @@ export class DynamoFiller implements LogFiller {
 
   /** Older builds find each stream's floor on its counter, so a cut needs no sign on the log. */
   async putLog(log: LogLifetime): Promise<void> {
-    const { table, registryTable, lifetime } = this.#parts;
+    const { table, registryTable, lifetime } = this.#options;
     const label = await this.#label();
     const ids = { opsId: label['table_id']?.S, registryId: label['registry_id']?.S, isPaused: false };
     const version = (await lifetime.log())?.version ?? 0n;

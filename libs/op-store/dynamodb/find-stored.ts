@@ -7,7 +7,7 @@ import { type OpIdClaim, type Item, toClaim, toSeq } from './op-row.ts';
 import type { OpsTable } from './ops-table.ts';
 import type { LogState } from './timelines.ts';
 
-export interface FindParts {
+export interface FindOptions {
   readonly table: OpsTable;
   readonly claims: ClaimReader;
   readonly sleeper: Sleeper;
@@ -99,7 +99,7 @@ export class ClaimReader {
  * untilShown.
  */
 export async function findClaims(
-  { claims }: FindParts,
+  { claims }: FindOptions,
   stream: string,
   sought: readonly Sought[],
   options: SendOptions,
@@ -122,7 +122,7 @@ function findingOf({ op }: WaitingOp, claim: OpIdClaim | null): ClaimLookup {
  * claim is deleted too, and it becomes `free`. Below the floor the list of segments decides (LIF-8).
  */
 export async function untilShown(
-  parts: FindParts,
+  dependencies: FindOptions,
   stream: string,
   sought: readonly Sought[],
   found: ClaimLookup[],
@@ -130,15 +130,15 @@ export async function untilShown(
 ): Promise<void> {
   let hidden = found.flatMap((finding, at) => (finding.kind === 'stored' ? [{ at, seq: finding.seq }] : []));
   for (let checks = 0; hidden.length > 0; checks++) {
-    if (checks > 0) await wait(parts, stream, hidden[0]?.seq as bigint, checks, options);
+    if (checks > 0) await wait(dependencies, stream, hidden[0]?.seq as bigint, checks, options);
     // After an erasure and a repeat the op has another seq.
-    if (checks > 0) hidden = await recheck(parts, stream, sought, found, hidden, options);
+    if (checks > 0) hidden = await recheck(dependencies, stream, sought, found, hidden, options);
     const seqs = hidden.map(({ seq }) => seq);
     const look = async () => {
-      const shown = await shownOf(parts.table, stream, seqs, options);
-      return { shown, fates: await parts.lifetime?.fates(stream, seqs, shown) };
+      const shown = await shownOf(dependencies.table, stream, seqs, options);
+      return { shown, fates: await dependencies.lifetime?.fates(stream, seqs, shown) };
     };
-    const { shown, fates } = await (parts.lifetime?.state.inOneTimeline(look) ?? look());
+    const { shown, fates } = await (dependencies.lifetime?.state.inOneTimeline(look) ?? look());
     for (const { at, seq } of hidden) {
       const [opId, fate] = [shown.get(seq), fates?.get(seq)];
       if (fate === 'void') found[at] = { kind: 'void', seq };
@@ -155,7 +155,7 @@ interface Hidden {
 }
 
 async function recheck(
-  parts: FindParts,
+  dependencies: FindOptions,
   stream: string,
   sought: readonly Sought[],
   found: ClaimLookup[],
@@ -163,7 +163,7 @@ async function recheck(
   options: SendOptions,
 ): Promise<Hidden[]> {
   const again = hidden.map(({ at }) => ({ waiting: (sought[at] as Sought).waiting }));
-  const findings = await findClaims(parts, stream, again, options);
+  const findings = await findClaims(dependencies, stream, again, options);
   return hidden.flatMap(({ at }, i) => {
     const finding = findings[i] as ClaimLookup;
     found[at] = finding;
@@ -172,7 +172,7 @@ async function recheck(
 }
 
 async function wait(
-  { sleeper, random }: FindParts,
+  { sleeper, random }: FindOptions,
   stream: string,
   seq: bigint,
   checks: number,

@@ -70,15 +70,15 @@ const CALLS_MAX = 200;
 export async function connectDynamodb(options: DynamodbOptions): Promise<DynamodbStores> {
   const { opsTable, registryTable, callsMax = CALLS_MAX } = options;
   const stores = await connect(DynamoDBClient, { ...options, callsMax }, async (client: DynamoClient) => {
-    const parts = { ...options, client };
-    await probeTables(parts);
-    await warnWithoutRecovery(parts);
-    const { opStore, lifetime } = dynamoLog({ ...parts, table: opsTable }, registryTable);
+    const dependencies = { ...options, client };
+    await probeTables(dependencies);
+    await warnWithoutRecovery(dependencies);
+    const { opStore, lifetime } = dynamoLog({ ...dependencies, table: opsTable }, registryTable);
     return {
-      opStore: { ...opStore, assertErasable: () => probeDeletes(parts) },
+      opStore: { ...opStore, assertErasable: () => probeDeletes(dependencies) },
       lifetime,
-      ...dynamoMoves({ ...parts, table: opsTable }, registryTable, lifetime),
-      presenceBoard: dynamodbPresenceBoard({ ...parts, table: registryTable }),
+      ...dynamoMoves({ ...dependencies, table: opsTable }, registryTable, lifetime),
+      presenceBoard: dynamodbPresenceBoard({ ...dependencies, table: registryTable }),
       consumers: dynamodbConsumers(client, registryTable),
       close: () => opStore.close(),
     };
@@ -95,11 +95,11 @@ export async function connectDynamodbLog(
 ): Promise<DynamodbLog & { readonly transfer: Pick<LogTransfer, 'mark'> }> {
   const { opsTable, setting, callsMax = CALLS_MAX } = options;
   const log = await connect(DynamoDBClient, { ...options, callsMax }, async (client: DynamoClient) => {
-    const parts = { ...options, client };
-    await probeToRead(parts, opsTable, setting);
-    const { opStore, lifetime } = dynamoLog({ ...parts, table: opsTable }, null);
+    const dependencies = { ...options, client };
+    await probeToRead(dependencies, opsTable, setting);
+    const { opStore, lifetime } = dynamoLog({ ...dependencies, table: opsTable }, null);
     const registryTable = await lifetime.state.registryTable();
-    if (registryTable !== null) await probeRegistry(parts, registryTable, setting);
+    if (registryTable !== null) await probeRegistry(dependencies, registryTable, setting);
     const transfer = { mark: () => readMark(new OpsTable(client, opsTable)) };
     return { opStore, lifetime, transfer, close: () => opStore.close() };
   });
@@ -174,9 +174,9 @@ const PROBED_STREAM = 'tidemark ping';
 export function dynamoOpStore(options: DynamoOpStoreOptions, lifetime?: DynamoLifetime): OpStore {
   const { maxOpsPerRound = ROUND_OPS_MAX, contentionRounds = 100, streamsMax = 10_000 } = options;
   const table = new OpsTable(options.client, options.table);
-  const parts = { ...options, table, lifetime };
+  const dependencies = { ...options, table, lifetime };
   const reading = {
-    ...parts,
+    ...dependencies,
     burned: new BurnedMemory(streamsMax, BURNED_RANGES_MAX),
     olderRelays: new OlderRelays(options, streamsMax),
     patienceMs: options.patienceMs ?? 250,
@@ -203,7 +203,7 @@ export function dynamoOpStore(options: DynamoOpStoreOptions, lifetime?: DynamoLi
       ),
     floor: (stream) => onStream(stream, 0n, () => floor(table, lifetime, stream)),
   };
-  const { append, appendIf } = appender({ ...parts, reader, maxOpsPerRound, contentionRounds, streamsMax });
+  const { append, appendIf } = appender({ ...dependencies, reader, maxOpsPerRound, contentionRounds, streamsMax });
   return {
     ...reader,
     refusal: refusalOf,
@@ -224,9 +224,9 @@ export function dynamoOpStore(options: DynamoOpStoreOptions, lifetime?: DynamoLi
     erase: (stream) =>
       onStream(stream, 0n, async () => {
         const top = await table.top(stream);
-        return lifetime?.erase(stream, top) ?? erase(parts, stream, top);
+        return lifetime?.erase(stream, top) ?? erase(dependencies, stream, top);
       }),
-    streams: (after, limit, order) => open(() => (order === 'store' ? listAsStored : list)(parts, after, limit)),
+    streams: (after, limit, order) => open(() => (order === 'store' ? listAsStored : list)(dependencies, after, limit)),
     watch: () => open(async () => null),
     ping: () => open(async () => void (await table.counter(PROBED_STREAM))),
     close: async () => {

@@ -18,8 +18,8 @@ import { DynamoDueList } from './due-list.ts';
 import { ClaimReader, type Fate } from './find-stored.ts';
 import { Items, keyOf, stateIn, stateItem } from './items.ts';
 import { isStreamId, itemKey, opItem, opItemBytes, toClaim, toSeq, TRUNCATED_THROUGH } from './op-row.ts';
-import { erase, type EraseParts, raise } from './streams.ts';
-import { LogState, type TimelineParts } from './timelines.ts';
+import { erase, type StreamEraseOptions, raise } from './streams.ts';
+import { LogState, type TimelineOptions } from './timelines.ts';
 import { TornEnds } from './torn-ends.ts';
 
 const CALLS_MAX = 8;
@@ -41,17 +41,17 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
   readonly state: LogState;
   readonly due: DynamoDueList;
   readonly torn: TornEnds;
-  readonly #parts: TimelineParts & EraseParts;
+  readonly #options: TimelineOptions & StreamEraseOptions;
   readonly #ops: Items;
   readonly #claims: ClaimReader;
 
-  constructor(parts: TimelineParts & EraseParts) {
-    this.state = new LogState(parts);
-    this.due = new DynamoDueList(parts.table, this.state);
-    this.torn = new TornEnds(parts.table, this, (stream) => this.#stored(stream), parts.clock);
-    this.#parts = parts;
-    this.#ops = new Items(patientClient(parts.table.client, parts), parts.table.name);
-    this.#claims = new ClaimReader(parts.table, parts.clock, parts.log);
+  constructor(options: TimelineOptions & StreamEraseOptions) {
+    this.state = new LogState(options);
+    this.due = new DynamoDueList(options.table, this.state);
+    this.torn = new TornEnds(options.table, this, (stream) => this.#stored(stream), options.clock);
+    this.#options = options;
+    this.#ops = new Items(patientClient(options.table.client, options), options.table.name);
+    this.#claims = new ClaimReader(options.table, options.clock, options.log);
   }
 
   enable(): Promise<void> {
@@ -73,7 +73,7 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
 
   async stream(stream: string): Promise<StreamLifetime> {
     if (!isStreamId(stream) || (await this.state.registry()) === null) return NO_LIFETIME;
-    const [life, { erased }] = await Promise.all([this.#row(stream), this.#parts.table.removed(stream)]);
+    const [life, { erased }] = await Promise.all([this.#row(stream), this.#options.table.removed(stream)]);
     // Older relays note an erasure on the counter alone.
     return erased > life.erasedThrough ? { ...life, erasedThrough: erased } : life;
   }
@@ -131,8 +131,8 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
   async remove(stream: string, { floor, erasedThrough }: StreamLifetime, ops: readonly SequencedOp[]): Promise<void> {
     await this.torn.claim(stream, this.state.seenBase);
     // Older relays find the floor there, and refuse to read below it.
-    if (floor > erasedThrough && (await this.#parts.table.removed(stream)).truncated < floor)
-      await raise(this.#parts, stream, TRUNCATED_THROUGH, floor);
+    if (floor > erasedThrough && (await this.#options.table.removed(stream)).truncated < floor)
+      await raise(this.#options, stream, TRUNCATED_THROUGH, floor);
     await this.#paced(
       ops,
       ({ op }) => Math.ceil(opItemBytes(stream, op) / 1024),
@@ -153,7 +153,7 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
   }
 
   async #paced<T>(all: readonly T[], unitsOf: (one: T) => number, write: (one: T) => Promise<void>): Promise<void> {
-    const { clock, sleeper } = this.#parts;
+    const { clock, sleeper } = this.#options;
     let freeAtMs = clock.monotonic();
     await mapConcurrent(all, CALLS_MAX, async (one) => {
       // Time that was lost to throttling is not made up for at the expense of appends.
@@ -213,7 +213,7 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
   async settled(stream: string, after = 0n): Promise<bigint> {
     const log = await this.state.read();
     if (log === null) return 0n;
-    const { truncated } = await this.#parts.table.removed(stream);
+    const { truncated } = await this.#options.table.removed(stream);
     const { floor } = await this.#row(stream);
     const base = log.bases.at(-1) ?? 0n;
     // Ops that were removed without the registry knowing of it must not be passed.
@@ -221,7 +221,7 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
   }
 
   async forgetIds(stream: string, through: bigint, mayGoOn = async () => true): Promise<void> {
-    const { table } = this.#parts;
+    const { table } = this.#options;
     const registry = (await this.state.registry())!;
     const doneKey = keyOf(stream, 'forgotten');
     const bases = (await this.log())?.bases ?? [];
@@ -252,7 +252,7 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
   }
 
   async lastOp(stream: string, through: bigint): Promise<bigint> {
-    return isStreamId(stream) ? this.#parts.table.lastOp(stream, through) : 0n;
+    return isStreamId(stream) ? this.#options.table.lastOp(stream, through) : 0n;
   }
 
   async eraseThrough(stream: string, through: bigint): Promise<void> {
@@ -271,6 +271,6 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
       return (await this.save(stream, { ...life, erasedThrough: through })) && life;
     });
     this.due.wrote(stream);
-    return erase(this.#parts, stream, through, floor);
+    return erase(this.#options, stream, through, floor);
   }
 }

@@ -10,7 +10,7 @@ import { COUNTER_SEQ, isCorrupt, type Item, itemKey, toCounter, toSeq, toSequenc
 import type { OpsTable } from './ops-table.ts';
 import type { DynamoMetrics } from './report.ts';
 
-export interface ReadParts extends Runtime {
+export interface PageReadOptions extends Runtime {
   readonly table: OpsTable;
   readonly lifetime?: DynamoLifetime | undefined;
   readonly log: Pick<Logger, 'info' | 'warn'>;
@@ -33,13 +33,13 @@ const HOLE_BACKOFF = { baseMs: 10, ceilingMs: 100 };
  * the table's Queries.
  */
 export async function read(
-  parts: ReadParts,
+  options: PageReadOptions,
   stream: string,
   after: bigint,
   limit: number,
   bytesMax: number,
 ): Promise<ReadPage> {
-  const { table, clock, sleeper, random, patienceMs } = parts;
+  const { table, clock, sleeper, random, patienceMs } = options;
   const page = new Page(after > 0n ? after : 0n, limit, bytesMax);
   let judgingEndsAtMs: number | undefined;
   const endsAtMs = (): number => (judgingEndsAtMs ??= clock.monotonic() + JUDGING_MS_MAX);
@@ -48,7 +48,7 @@ export async function read(
     const { items, isLast } = await table.opsAbove(stream, page.through, page.missing);
     const ops = page.fitting(readable(items, page.ops.length > 0));
     const shown = ops.map(({ seq, op }) => ({ seq, bytes: opTextBytes(op) }));
-    const { through, end } = await judgeHoles(parts, stream, page.through, shown, endsAtMs);
+    const { through, end } = await judgeHoles(options, stream, page.through, shown, endsAtMs);
     page.add(ops, through);
     if (end === 'all' && !isLast && ops.length === items.length) continue;
     if (end !== 'hole') break;
@@ -144,28 +144,28 @@ const TAIL_SEQS_MAX = 99n;
  * seqs were given: it is read in one snapshot with them, and a transaction that is to write one of them would have to
  * find the counter below it. Nothing is proved while they are busy.
  */
-export async function burnedThrough(parts: ReadParts, stream: string, after: bigint): Promise<bigint> {
-  const { table, burned, clock } = parts;
+export async function burnedThrough(options: PageReadOptions, stream: string, after: bigint): Promise<bigint> {
+  const { table, burned, clock } = options;
   const from = after > 0n ? after : 0n;
-  if (parts.olderRelays.mayFillHoles && (await settledOf(parts, stream, from)) <= from) return after;
+  if (options.olderRelays.mayFillHoles && (await settledOf(options, stream, from)) <= from) return after;
   const known = burned.of(stream).around(from + 1n)?.to ?? from;
   const [above] = await table.seqsAbove(stream, from, 1);
   if (above !== undefined) {
     const endsAtMs = clock.monotonic() + JUDGING_MS_MAX;
-    const { through } = await judgeHoles(parts, stream, from, [{ seq: above, bytes: 0 }], () => endsAtMs);
+    const { through } = await judgeHoles(options, stream, from, [{ seq: above, bytes: 0 }], () => endsAtMs);
     const proved = through < above ? through : above - 1n;
     return proved > from ? proved : after;
   }
-  const proved = await burnedTail(parts, stream, known);
+  const proved = await burnedTail(options, stream, known);
   return proved > from ? proved : after;
 }
 
-async function burnedTail(parts: ReadParts, stream: string, after: bigint): Promise<bigint> {
-  const { table } = parts;
+async function burnedTail(options: PageReadOptions, stream: string, after: bigint): Promise<bigint> {
+  const { table } = options;
   const first = after + 1n;
   const counter = await table.counter(stream);
   if (counter.next < first && counter.truncatedThrough < first) return after;
-  const settled = await settledOf(parts, stream, after);
+  const settled = await settledOf(options, stream, after);
   if (settled >= first) return counter.next < settled ? counter.next : settled;
   if (counter.truncatedThrough >= first) throw truncated(stream, counter.truncatedThrough);
   const to = counter.next < after + TAIL_SEQS_MAX ? counter.next : after + TAIL_SEQS_MAX;
@@ -175,7 +175,8 @@ async function burnedTail(parts: ReadParts, stream: string, after: bigint): Prom
   const { next } = toCounter(items[0]);
   const written = seqs.findIndex((seq, i) => seq > next || items[i + 1] !== undefined);
   const through = written === -1 ? to : after + BigInt(written);
-  if (through > after) burn(parts, stream, { from: first, to: through, above: through + 1n, isLast: through === next });
+  if (through > after)
+    burn(options, stream, { from: first, to: through, above: through + 1n, isLast: through === next });
   return through;
 }
 
@@ -208,36 +209,36 @@ const GROUPS_MAX = 8;
  * Burned seqs are remembered. `endsAtMs` bounds the time, on the monotonic clock, after the first group.
  */
 async function judgeHoles(
-  parts: ReadParts,
+  options: PageReadOptions,
   stream: string,
   after: bigint,
   shown: readonly ShownOp[],
   endsAtMs: () => number,
 ): Promise<Judged> {
   const last = shown.at(-1)?.seq ?? after;
-  const settled = last - after > shown.length ? await settledOf(parts, stream, after) : 0n;
+  const settled = last - after > shown.length ? await settledOf(options, stream, after) : 0n;
   const unsettled = shown.filter(({ seq }) => seq > settled);
-  const groups = groupsOf(settled > after ? settled : after, unsettled, parts.burned.of(stream), parts.longRuns);
+  const groups = groupsOf(settled > after ? settled : after, unsettled, options.burned.of(stream), options.longRuns);
   for (let size = 1; ; size = GROUPS_MAX) {
     const batch = [...take(groups, size)];
     const first = batch[0];
     if (first === undefined) return { through: last, end: 'all' };
-    if (parts.olderRelays.mayFillHoles) {
-      parts.metrics.hole('held', 1);
+    if (options.olderRelays.mayFillHoles) {
+      options.metrics.hole('held', 1);
       return { through: first.from - 1n, end: 'held' };
     }
-    if (parts.clock.monotonic() >= endsAtMs()) return { through: first.from - 1n, end: 'time' };
-    const absent = await Promise.all(batch.map((group) => isAbsent(parts.table, stream, group)));
+    if (options.clock.monotonic() >= endsAtMs()) return { through: first.from - 1n, end: 'time' };
+    const absent = await Promise.all(batch.map((group) => isAbsent(options.table, stream, group)));
     const hidden = absent.indexOf(false);
-    const held = await settle(parts, stream, hidden === -1 ? batch : batch.slice(0, hidden));
+    const held = await settle(options, stream, hidden === -1 ? batch : batch.slice(0, hidden));
     const open = held ?? batch[hidden]?.from;
     if (open === undefined) continue;
-    parts.metrics.hole('held', 1);
+    options.metrics.hole('held', 1);
     return { through: open - 1n, end: held === null ? 'hole' : 'held' };
   }
 }
 
-async function settledOf({ lifetime }: ReadParts, stream: string, after?: bigint): Promise<bigint> {
+async function settledOf({ lifetime }: PageReadOptions, stream: string, after?: bigint): Promise<bigint> {
   return (await lifetime?.settled(stream, after)) ?? 0n;
 }
 
@@ -293,20 +294,20 @@ function isBusy(thrown: unknown): boolean {
  * Remembers what these groups, which are all absent, prove to be burned. Returns the first seq at which the page ends,
  * or null if there is none.
  */
-async function settle(parts: ReadParts, stream: string, groups: readonly HoleGroup[]): Promise<bigint | null> {
+async function settle(options: PageReadOptions, stream: string, groups: readonly HoleGroup[]): Promise<bigint | null> {
   const lowest = groups[0];
   if (lowest === undefined) return null;
-  const { next, truncatedThrough } = await parts.table.counter(stream);
-  if (truncatedThrough >= lowest.from && truncatedThrough > (await settledOf(parts, stream)))
+  const { next, truncatedThrough } = await options.table.counter(stream);
+  if (truncatedThrough >= lowest.from && truncatedThrough > (await settledOf(options, stream)))
     throw truncated(stream, truncatedThrough);
   for (const hole of groups.flatMap(({ holes }) => holes).filter(({ to }) => to > truncatedThrough)) {
-    if (next >= hole.above) burn(parts, stream, hole);
-    else if (parts.olderRelays.endsPage(stream, hole)) return hole.from;
+    if (next >= hole.above) burn(options, stream, hole);
+    else if (options.olderRelays.endsPage(stream, hole)) return hole.from;
   }
   return null;
 }
 
-function burn({ burned, metrics, log }: ReadParts, stream: string, hole: HoleRun): void {
+function burn({ burned, metrics, log }: PageReadOptions, stream: string, hole: HoleRun): void {
   // Two readers may have judged it at the same time.
   for (const { from, to } of burned.of(stream).unknown(hole)) metrics.hole('burned', Number(to - from + 1n));
   burned.add(stream, hole);

@@ -28,13 +28,13 @@ import {
 import { Items } from './items.ts';
 import { assertStreamId, isStreamId, type Item } from './op-row.ts';
 
-export interface PresenceParts {
+export interface PresenceOptions {
   readonly client: DynamoClient;
   /** The registry table. */
   readonly table: string;
 }
 
-export type RegistryParts = PresenceParts & Runtime;
+export type RegistryOptions = PresenceOptions & Runtime;
 
 /** Repeats of one claim after a conflict or throttling; the waits between them add up to less than 115 ms. */
 const CLAIM_RETRIES_MAX = 5;
@@ -48,17 +48,20 @@ const REGISTER_BUDGET_MS = 5000;
  * claim is one transaction that creates two rows, one for the prefix and one for the replica: however many replicas
  * race, a prefix has one owner and a replica one prefix. A claim whose answer was lost is found by the next call.
  */
-export function dynamodbPrefixRegistry(parts: RegistryParts, candidatesMax = PREFIX_CANDIDATES_MAX): PrefixRegistry {
-  const { clock } = parts;
+export function dynamodbPrefixRegistry(
+  options: RegistryOptions,
+  candidatesMax = PREFIX_CANDIDATES_MAX,
+): PrefixRegistry {
+  const { clock } = options;
   return {
     async register(stream, asked, replicaUuid) {
       assertStorable(stream, { prefix: asked, replica_uuid: replicaUuid });
       const endsAtMs = clock.monotonic() + REGISTER_BUDGET_MS;
-      const known = await ownedPrefix(parts, stream, replicaUuid);
+      const known = await ownedPrefix(options, stream, replicaUuid);
       if (known !== null) return registration(asked, known);
       for (const prefix of prefixesFor(asked, replicaUuid, candidatesMax)) {
         if (clock.monotonic() >= endsAtMs) throw overBudget();
-        const owned = await claim(parts, stream, prefix, replicaUuid);
+        const owned = await claim(options, stream, prefix, replicaUuid);
         if (owned !== null) return registration(asked, owned);
       }
       throw prefixesExhausted(candidatesMax);
@@ -68,20 +71,20 @@ export function dynamodbPrefixRegistry(parts: RegistryParts, candidatesMax = PRE
 
 /** The prefix that the replica owns now; null when the given one belongs to another replica. */
 async function claim(
-  parts: RegistryParts,
+  options: RegistryOptions,
   stream: string,
   prefix: string,
   replicaUuid: string,
 ): Promise<string | null> {
   for (let retries = 0; ; retries++) {
-    const reasons = await sendClaim(parts, stream, prefix, replicaUuid);
+    const reasons = await sendClaim(options, stream, prefix, replicaUuid);
     if (reasons === null) return prefix;
     const refusal = settleClaim(reasons);
     if (refusal === 'taken') return null;
-    if (refusal === 'own') return ownPrefix(parts, stream, replicaUuid);
+    if (refusal === 'own') return ownPrefix(options, stream, replicaUuid);
     if (refusal === 'fatal') throw refused(reasons);
     if (retries === CLAIM_RETRIES_MAX) throw contended();
-    await parts.sleeper.sleep(backoffMs(retries, CLAIM_BACKOFF, parts.random));
+    await options.sleeper.sleep(backoffMs(retries, CLAIM_BACKOFF, options.random));
   }
 }
 
@@ -91,7 +94,7 @@ const UUID_ITEM = 1;
 
 /** null when the claim is stored; otherwise why it is not. */
 async function sendClaim(
-  { client, table }: RegistryParts,
+  { client, table }: RegistryOptions,
   stream: string,
   prefix: string,
   replicaUuid: string,
@@ -136,15 +139,15 @@ export function settleClaim(reasons: readonly CancellationReason[]): ClaimRefusa
 }
 
 /** What this replica has claimed at the same time, through another call or relay. */
-async function ownPrefix(parts: RegistryParts, stream: string, replicaUuid: string): Promise<string> {
-  const owned = await ownedPrefix(parts, stream, replicaUuid);
+async function ownPrefix(options: RegistryOptions, stream: string, replicaUuid: string): Promise<string> {
+  const owned = await ownedPrefix(options, stream, replicaUuid);
   if (owned === null)
-    throw new Fault('corrupt', `${parts.table}: the claim of a replica was deleted while it was read`);
+    throw new Fault('corrupt', `${options.table}: the claim of a replica was deleted while it was read`);
   return owned;
 }
 
-async function ownedPrefix(parts: RegistryParts, stream: string, replicaUuid: string): Promise<string | null> {
-  const { client, table } = parts;
+async function ownedPrefix(options: RegistryOptions, stream: string, replicaUuid: string): Promise<string | null> {
+  const { client, table } = options;
   const item = await new Items(client, table).get(registryKey(stream, 'uuid', replicaUuid));
   if (item === undefined) return null;
   const prefix = item['prefix']?.S;
@@ -181,7 +184,7 @@ const PAGES_MAX = 2;
  * announcement in it has forgotten. Lists are read eventually consistent: they are asked for often, and presence is
  * only what the machines claim.
  */
-export function dynamodbPresenceBoard({ client, table }: PresenceParts): PresenceBoard {
+export function dynamodbPresenceBoard({ client, table }: PresenceOptions): PresenceBoard {
   return {
     async announce(stream, { machineId, name, intervalSecs }, nowSecs, forgetBeforeSecs) {
       assertStorable(stream, { machine_id: machineId, name });
@@ -215,7 +218,7 @@ export function dynamodbPresenceBoard({ client, table }: PresenceParts): Presenc
   };
 }
 
-async function deleteMachines({ client, table }: PresenceParts, stream: string): Promise<void> {
+async function deleteMachines({ client, table }: PresenceOptions, stream: string): Promise<void> {
   const query = { ...machinesSince(stream, 0n), ProjectionExpression: 'stream_id, sk', ConsistentRead: true };
   for await (const page of queryPages({ client, table }, query)) {
     for (const Key of page.Items ?? []) {
@@ -226,7 +229,7 @@ async function deleteMachines({ client, table }: PresenceParts, stream: string):
   }
 }
 
-function queryPages({ client, table }: PresenceParts, query: Omit<QueryCommand['input'], 'TableName'>) {
+function queryPages({ client, table }: PresenceOptions, query: Omit<QueryCommand['input'], 'TableName'>) {
   return paginate((from) =>
     client.send(new QueryCommand({ TableName: table, ...query, ExclusiveStartKey: from })).catch((thrown: unknown) => {
       throw mapError(thrown, table);

@@ -39,7 +39,7 @@ import {
 } from './op-row.ts';
 import { OpsTable } from './ops-table.ts';
 
-export interface ListParts {
+export interface StreamListOptions {
   readonly table: OpsTable;
   readonly log: Pick<Logger, 'info' | 'warn'>;
 }
@@ -82,7 +82,11 @@ const CALLS_MAX = 8;
  * Scans every stream of the table, up to 1 MB of each, whatever the limit is: DynamoDB does not sort partition keys. It
  * is meant for operators. A stream whose counter cannot be read is logged, and listed with its newest op as the head.
  */
-export async function list({ table, log }: ListParts, after: string | null, limit: number): Promise<StreamHead[]> {
+export async function list(
+  { table, log }: StreamListOptions,
+  after: string | null,
+  limit: number,
+): Promise<StreamHead[]> {
   if (limit <= 0) return [];
   /** The lowest ones so far. */
   let first: string[] = [];
@@ -105,14 +109,18 @@ export async function list({ table, log }: ListParts, after: string | null, limi
 export const SCAN_ITEMS = 40;
 
 /** Like `list`, but in the table's own order, so the scan begins behind `after` and stops at the limit. */
-export async function listAsStored(parts: ListParts, after: string | null, limit: number): Promise<StreamHead[]> {
+export async function listAsStored(
+  options: StreamListOptions,
+  after: string | null,
+  limit: number,
+): Promise<StreamHead[]> {
   if (after && !isStreamId(after)) throw new Fault('malformed', 'after: must be the `next` of the previous page');
   const page: StreamHead[] = [];
-  for await (const streams of streamsOf(parts.table, SCAN_ITEMS, after)) {
+  for await (const streams of streamsOf(options.table, SCAN_ITEMS, after)) {
     while (streams.length > 0 && page.length < limit) {
       const found = await mapConcurrent(streams.splice(0, limit - page.length), CALLS_MAX, async (stream) => {
-        const top = await parts.table.top(stream);
-        return top > 0n ? [await listed(parts, stream, top)] : [];
+        const top = await options.table.top(stream);
+        return top > 0n ? [await listed(options, stream, top)] : [];
       });
       page.push(...found.flat());
     }
@@ -121,7 +129,7 @@ export async function listAsStored(parts: ListParts, after: string | null, limit
   return page;
 }
 
-async function listed({ table, log }: ListParts, stream: string, top: bigint): Promise<StreamHead> {
+async function listed({ table, log }: StreamListOptions, stream: string, top: bigint): Promise<StreamHead> {
   try {
     return { stream, head: highest((await table.counter(stream)).next, top) };
   } catch (thrown) {
@@ -151,7 +159,7 @@ export async function* streamsOf(table: OpsTable, pageItems?: number, after?: st
   for await (const { Items = [] } of pages) yield [...new Set(Items.map((item) => item['stream_id']?.S ?? ''))];
 }
 
-export interface EraseParts {
+export interface StreamEraseOptions {
   readonly table: OpsTable;
   readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly sleeper: Sleeper;
@@ -173,11 +181,11 @@ interface DeletedOp {
  * be read is left as it is and logged, with the lowest seq that it may be set to: the stream takes no op until an
  * operator sets it. Returns the number of ops above `floor`.
  */
-export async function erase(parts: EraseParts, stream: string, top: bigint, floor = 0n): Promise<bigint> {
+export async function erase(options: StreamEraseOptions, stream: string, top: bigint, floor = 0n): Promise<bigint> {
   let erased = 0n;
   try {
-    if (top > 0n) await prepareCounter(parts, stream, top);
-    await deleteOps(parts, stream, top, (seq) => (erased += seq > floor ? 1n : 0n));
+    if (top > 0n) await prepareCounter(options, stream, top);
+    await deleteOps(options, stream, top, (seq) => (erased += seq > floor ? 1n : 0n));
     return erased;
   } catch (thrown) {
     const { code, message, outcome } = asFault(thrown);
@@ -189,12 +197,12 @@ export async function erase(parts: EraseParts, stream: string, top: bigint, floo
 
 /** The ops up to `top` with their claims, in ascending order. */
 export async function deleteOps(
-  parts: EraseParts,
+  options: StreamEraseOptions,
   stream: string,
   top: bigint,
   onDeleted?: (seq: bigint) => void,
 ): Promise<void> {
-  const table = new OpsTable(patientClient(parts.table.client, parts), parts.table.name);
+  const table = new OpsTable(patientClient(options.table.client, options), options.table.name);
   for (let after = 0n; after < top;) {
     const { items } = await table.opsAbove(stream, after, OPS_MAX);
     const ops = items.map(toDelete).filter(({ seq }) => seq <= top);
@@ -282,21 +290,26 @@ function deleteClaim(table: string, stream: string, { claimSeq: key, opId, seq }
  * This runs before the first op is deleted, so that no seq is assigned twice, and readers can tell why an op is
  * missing.
  */
-async function prepareCounter(parts: EraseParts, stream: string, top: bigint): Promise<void> {
-  const { table, log } = parts;
+async function prepareCounter(options: StreamEraseOptions, stream: string, top: bigint): Promise<void> {
+  const { table, log } = options;
   try {
-    if ((await table.counter(stream)).next < top) await raise(parts, stream, 'next_seq', top);
+    if ((await table.counter(stream)).next < top) await raise(options, stream, 'next_seq', top);
   } catch (thrown) {
     if (!isCorrupt(thrown)) throw thrown;
     const fields = { stream, atLeast: String(top), problem: thrown.message };
     return log.warn(fields, 'the counter of an erased stream cannot be read: set next_seq to `atLeast` or more');
   }
-  await raise(parts, stream, ERASED_THROUGH, top);
+  await raise(options, stream, ERASED_THROUGH, top);
 }
 
 /** Sets an attribute of the counter, unless it is higher. */
-export async function raise(parts: EraseParts, stream: string, attribute: string, top: bigint): Promise<void> {
-  const { table } = parts;
+export async function raise(
+  options: StreamEraseOptions,
+  stream: string,
+  attribute: string,
+  top: bigint,
+): Promise<void> {
+  const { table } = options;
   const command = new UpdateItemCommand({
     TableName: table.name,
     Key: itemKey(stream, COUNTER_SEQ),
@@ -305,7 +318,7 @@ export async function raise(parts: EraseParts, stream: string, attribute: string
     ExpressionAttributeValues: { ':top': { N: String(top) } },
   });
   try {
-    await patientClient(table.client, parts).send(command);
+    await patientClient(table.client, options).send(command);
   } catch (thrown) {
     // An append or another erasure has raised it meanwhile.
     if (nameOf(thrown) !== 'ConditionalCheckFailedException') throw mapWriteError(thrown, table.name);

@@ -54,53 +54,53 @@ export async function createTables(client: DynamoClient, names: TableNames, slee
   await client.send(new UpdateTimeToLiveCommand({ TableName: names.registryTable, TimeToLiveSpecification }));
 }
 
-type ProbeParts = ProbeWaits & { readonly client: DynamoClient };
+type ProbeOptions = ProbeWaits & { readonly client: DynamoClient };
 
 /**
  * Throws `misconfigured` unless a relay can work on both tables: see probeTable. It names every setting, table and
  * action that is wrong. Writes nothing.
  */
-export async function probeTables(parts: ProbeParts & TableNames & { readonly cuts?: boolean }): Promise<void> {
-  const ops = await probeTable(parts, {
+export async function probeTables(options: ProbeOptions & TableNames & { readonly cuts?: boolean }): Promise<void> {
+  const ops = await probeTable(options, {
     setting: 'RELAY_DYNAMODB_TABLE',
-    definition: tableDefinition(parts.opsTable, OPS_KEY),
-    rights: [...OPS_RIGHTS, ...(parts.cuts ? [scan, remove(PROBED_SEQ)] : [])],
+    definition: tableDefinition(options.opsTable, OPS_KEY),
+    rights: [...OPS_RIGHTS, ...(options.cuts ? [scan, remove(PROBED_SEQ)] : [])],
   });
-  const registry = await probeTable(parts, {
+  const registry = await probeTable(options, {
     setting: 'RELAY_DYNAMODB_REGISTRY_TABLE',
-    definition: tableDefinition(parts.registryTable, REGISTRY_KEY),
-    rights: [...REGISTRY_RIGHTS, ...(parts.cuts ? [remove(PROBED_SK)] : [])],
+    definition: tableDefinition(options.registryTable, REGISTRY_KEY),
+    rights: [...REGISTRY_RIGHTS, ...(options.cuts ? [remove(PROBED_SK)] : [])],
   });
   refuseProblems([...ops.problems, ...registry.problems]);
 }
 
 /** See OpStore.assertErasable. Only a relay that cuts has segments to delete from the registry. */
-export async function probeDeletes(parts: ProbeParts & TableNames & { readonly cuts?: boolean }): Promise<void> {
+export async function probeDeletes(options: ProbeOptions & TableNames & { readonly cuts?: boolean }): Promise<void> {
   const probe = async (table: string, { actions, use }: Right): Promise<void> => {
-    const right = { actions, use: () => use(parts.client, table) };
-    const [problem] = await missingRights(parts, `the table "${table}"`, [right]);
+    const right = { actions, use: () => use(options.client, table) };
+    const [problem] = await missingRights(options, `the table "${table}"`, [right]);
     if (problem === undefined) return;
     throw new Fault('misconfigured', `nothing was erased: ${problem}`, { permission: deniedAction(problem) });
   };
-  await probe(parts.opsTable, remove(PROBED_SEQ));
-  if (parts.cuts) await probe(parts.registryTable, remove(PROBED_SK));
+  await probe(options.opsTable, remove(PROBED_SEQ));
+  if (options.cuts) await probe(options.registryTable, remove(PROBED_SK));
 }
 
 /** Probes the ops table for a service that only reads it. `setting` is the setting that names the table. */
-export async function probeToRead(parts: ProbeParts, table: string, setting: string): Promise<void> {
+export async function probeToRead(options: ProbeOptions, table: string, setting: string): Promise<void> {
   const definition = tableDefinition(table, OPS_KEY);
-  refuseProblems((await probeTable(parts, { setting, definition, rights: LOG_RIGHTS })).problems);
+  refuseProblems((await probeTable(options, { setting, definition, rights: LOG_RIGHTS })).problems);
 }
 
 /** Probes the registry of a log that has floors or timelines. */
 export async function probeRegistry(
-  parts: ProbeParts & { readonly registers?: boolean },
+  options: ProbeOptions & { readonly registers?: boolean },
   table: string,
   setting: string,
 ): Promise<void> {
-  const needed = parts.registers ? REGISTRY_RIGHTS : [query, get(PROBED_SK)];
-  const rights = needed.map(({ actions, use }) => ({ actions, use: () => use(parts.client, table) }));
-  const problems = await missingRights(parts, `the table "${table}"`, rights);
+  const needed = options.registers ? REGISTRY_RIGHTS : [query, get(PROBED_SK)];
+  const rights = needed.map(({ actions, use }) => ({ actions, use: () => use(options.client, table) }));
+  const problems = await missingRights(options, `the table "${table}"`, rights);
   refuseProblems(problems.map((problem) => `${setting}: the log has retention or was restored, and ${problem}`));
 }
 
@@ -112,7 +112,7 @@ export async function warnWithoutRecovery({
   opsTable,
   registryTable,
   log,
-}: ProbeParts & TableNames): Promise<void> {
+}: ProbeOptions & TableNames): Promise<void> {
   const isOff = async (TableName: string): Promise<boolean> => {
     const { ContinuousBackupsDescription: backups } = await client.send(
       new DescribeContinuousBackupsCommand({ TableName }),

@@ -7,7 +7,7 @@ import { Items, keyOf, LOG, OLDER_PROBE, stateIn } from './items.ts';
 import { COUNTER_SEQ, type Item, itemKey, TRUNCATED_THROUGH } from './op-row.ts';
 import type { OpsTable } from './ops-table.ts';
 
-export interface TimelineParts {
+export interface TimelineOptions {
   readonly table: OpsTable;
   /** Null if this process does not append, and takes the name from the ops table. */
   readonly registryTable: string | null;
@@ -67,7 +67,7 @@ const DESCRIBE_MS = 1000;
  * look again. A condition in each round would need no clock, but would make the rounds of all streams conflict.
  */
 export class LogState {
-  readonly #parts: TimelineParts;
+  readonly #options: TimelineOptions;
   #registry: Items | null = null;
   #opsId: string | null = null;
   #seenBase = 0n;
@@ -76,8 +76,8 @@ export class LogState {
   #unmovedAtMs = -Infinity;
   #refreshing: Promise<unknown> | null = null;
 
-  constructor(parts: TimelineParts) {
-    this.#parts = parts;
+  constructor(options: TimelineOptions) {
+    this.#options = options;
   }
 
   /** True if this process has seen the lifetime enabled. */
@@ -118,7 +118,7 @@ export class LogState {
 
   /** Null if a reader needs none. */
   async registryTable(): Promise<string | null> {
-    const { table, registryTable } = this.#parts;
+    const { table, registryTable } = this.#options;
     if (registryTable !== null) return registryTable;
     const label = await this.#label();
     if (label.registryTable === undefined) return null;
@@ -137,19 +137,19 @@ export class LogState {
     if (log.version > 0n) return;
     const registryId = await this.#registryFor(log, opsId);
     await this.save(log.opsId === opsId ? { ...log, registryId } : log);
-    if (log.opsId === opsId) await this.#setLabel({ opsId, registryTable: this.#parts.registryTable! });
+    if (log.opsId === opsId) await this.#setLabel({ opsId, registryTable: this.#options.registryTable! });
   }
 
   /** Call this right before any write other than a round. Throws the faults of the function `assertUnmoved`. */
   async assertUnmoved(): Promise<void> {
-    if (this.#parts.clock.monotonic() - this.#unmovedAtMs >= FRESH_MS) await this.#label();
+    if (this.#options.clock.monotonic() - this.#unmovedAtMs >= FRESH_MS) await this.#label();
   }
 
   /** Returns the base for a round that is sent at once. */
   async base(): Promise<bigint> {
     for (let looks = 0; ; looks++) {
       const known = this.#known;
-      if (known !== null && this.#parts.clock.monotonic() - known.readAtMs < FRESH_MS) return known.base;
+      if (known !== null && this.#options.clock.monotonic() - known.readAtMs < FRESH_MS) return known.base;
       if (looks === 2) throw new Fault('unavailable', `DynamoDB took over ${FRESH_MS} ms to return the log's timeline`);
       await (this.#refreshing ??= this.begin().finally(() => (this.#refreshing = null)));
     }
@@ -157,7 +157,7 @@ export class LogState {
 
   /** See LifetimeStore.beginTimeline. Also ends a pause that another relay has begun, which may have died. */
   async begin(wanted?: (log: LogLifetime) => Partial<LogLifetime> | null): Promise<boolean> {
-    const { clock, registryTable } = this.#parts;
+    const { clock, registryTable } = this.#options;
     for (let hasBegun = false, pausedAt = -1; ;) {
       const readAtMs = clock.monotonic();
       const { log, label, opsId } = await this.#look();
@@ -171,7 +171,7 @@ export class LogState {
       const next = withTimeline({ ...log, ...changes }, clock.now());
       if (log.opsId !== opsId || pausedAt === log.bases.length) {
         const registryId = await this.#registryFor(log, opsId);
-        await this.#items(this.#parts.table.name)?.put(NOT_FOR_OLDER);
+        await this.#items(this.#options.table.name)?.put(NOT_FOR_OLDER);
         if (await this.save({ ...next, opsId, registryId, isPaused: false })) hasBegun = true;
       } else if (log.isPaused || (await this.save({ ...log, isPaused: true }))) {
         pausedAt = await this.#pause(log.bases.length);
@@ -181,7 +181,7 @@ export class LogState {
 
   /** Waits for the whole pause, or until another relay has ended it. */
   async #pause(timelines: number): Promise<number> {
-    const { log, sleeper } = this.#parts;
+    const { log, sleeper } = this.#options;
     this.#known = null;
     log.warn({}, `a new timeline begins: appends wait ${PAUSE_SECS} s, until all relays know it`);
     for (let secs = 0; secs < PAUSE_SECS && (await this.read())?.bases.length === timelines; secs++)
@@ -203,13 +203,13 @@ export class LogState {
   async #currentOpsId(): Promise<string> {
     const described = this.#describe();
     if (this.#opsId === null) return described;
-    await withTimeout(this.#parts.sleeper, DESCRIBE_MS, described);
+    await withTimeout(this.#options.sleeper, DESCRIBE_MS, described);
     return this.#opsId ?? described;
   }
 
   async #describe(): Promise<string> {
     try {
-      return (this.#opsId = await this.#idOf(this.#parts.table.name));
+      return (this.#opsId = await this.#idOf(this.#options.table.name));
     } catch (thrown) {
       if (asFault(thrown).code !== 'unavailable') this.#opsId = null;
       if (this.#opsId === null) throw thrown;
@@ -222,14 +222,14 @@ export class LogState {
    * original.
    */
   async #registryFor(log: StoredLog, opsId: string): Promise<string> {
-    const id = await this.#idOf(this.#parts.registryTable!);
+    const id = await this.#idOf(this.#options.registryTable!);
     if (log.opsId !== opsId && log.registryId === id) throw this.#mismatch('belongs to another ops table');
     return id;
   }
 
   /** DynamoDB Local gives its tables no id. */
   async #idOf(TableName: string): Promise<string> {
-    const { Table } = await this.#parts.table.client.send(new DescribeTableCommand({ TableName })).catch((thrown) => {
+    const { Table } = await this.#options.table.client.send(new DescribeTableCommand({ TableName })).catch((thrown) => {
       throw mapError(thrown, TableName);
     });
     return Table?.TableId ?? `${TableName} ${Table?.CreationDateTime?.toISOString()}`;
@@ -237,8 +237,8 @@ export class LogState {
 
   /** Refuses a log that is sealed or half filled. */
   async #label(): Promise<Label> {
-    const readAtMs = this.#parts.clock.monotonic();
-    const item = await this.#items(this.#parts.table.name)
+    const readAtMs = this.#options.clock.monotonic();
+    const item = await this.#items(this.#options.table.name)
       ?.get(LABEL_KEY)
       .catch((thrown: unknown) => {
         if (asFault(thrown).code !== 'unavailable') this.#opsId = null;
@@ -254,8 +254,8 @@ export class LogState {
   }
 
   async #setLabel({ opsId, registryTable }: Label & { readonly opsId: string }): Promise<void> {
-    const { client, name } = this.#parts.table;
-    const ids = { ':id': { S: opsId }, ':registryId': { S: await this.#idOf(this.#parts.registryTable!) } };
+    const { client, name } = this.#options.table;
+    const ids = { ':id': { S: opsId }, ':registryId': { S: await this.#idOf(this.#options.registryTable!) } };
     const command = new UpdateItemCommand({
       TableName: name,
       Key: LABEL_KEY,
@@ -268,11 +268,11 @@ export class LogState {
   }
 
   #items(table: string | null): Items | null {
-    return table === null ? null : new Items(this.#parts.table.client, table);
+    return table === null ? null : new Items(this.#options.table.client, table);
   }
 
   #mismatch(what: string): Fault {
-    const { table, registryTable } = this.#parts;
+    const { table, registryTable } = this.#options;
     const cure = `use the registry that was created or restored together with "${table.name}"`;
     return new Fault('misconfigured', `RELAY_DYNAMODB_REGISTRY_TABLE: the table "${registryTable}" ${what}: ${cure}`);
   }

@@ -11,7 +11,7 @@ import {
   type PrefixClaim,
   refusesWrites,
 } from '../transfer.ts';
-import { DynamoFiller, type FillerParts } from './filler.ts';
+import { DynamoFiller, type FillerOptions } from './filler.ts';
 import { Items, OLDER_PROBE } from './items.ts';
 import { COUNTER_SEQ, isStreamId, itemKey, toClaim, toSeq, TRUNCATED_THROUGH } from './op-row.ts';
 import type { OpsTable } from './ops-table.ts';
@@ -34,22 +34,22 @@ export async function readMark({ client, name }: OpsTable): Promise<MoveMark | n
 }
 
 export class DynamoTransfer implements LogTransfer {
-  readonly #parts: FillerParts;
+  readonly #options: FillerOptions;
   readonly #ops: Items;
   readonly #registry: Items;
 
-  constructor(parts: FillerParts) {
-    this.#parts = parts;
-    this.#ops = new Items(parts.table.client, parts.table.name);
-    this.#registry = new Items(parts.table.client, parts.registryTable);
+  constructor(options: FillerOptions) {
+    this.#options = options;
+    this.#ops = new Items(options.table.client, options.table.name);
+    this.#registry = new Items(options.table.client, options.registryTable);
   }
 
   mark(): Promise<MoveMark | null> {
-    return readMark(this.#parts.table);
+    return readMark(this.#options.table);
   }
 
   async saveMark(mark: MoveMark): Promise<boolean> {
-    const { state } = this.#parts.lifetime;
+    const { state } = this.#options.lifetime;
     const isFenced = refusesWrites(mark.state);
     const fitted = (id: string): string => (isFenced ? FENCED : '') + id.replace(FENCED, '');
     const tableId = (await this.#ops.get(LABEL_KEY))?.['table_id']?.S;
@@ -66,7 +66,7 @@ export class DynamoTransfer implements LogTransfer {
   }
 
   async #saveLabel({ version, ...mark }: MoveMark, tableId: string | undefined): Promise<boolean> {
-    const { client, name } = this.#parts.table;
+    const { client, name } = this.#options.table;
     const command = new UpdateItemCommand({
       TableName: name,
       Key: LABEL_KEY,
@@ -90,11 +90,11 @@ export class DynamoTransfer implements LogTransfer {
 
   /** Waits as before a new timeline. After this time every relay has had to read the label again. */
   drain(): Promise<void> {
-    return this.#parts.sleeper.sleep(1000 * PAUSE_SECS);
+    return this.#options.sleeper.sleep(1000 * PAUSE_SECS);
   }
 
   async *streams(): AsyncGenerator<string[]> {
-    const { table } = this.#parts;
+    const { table } = this.#options;
     const hasOlderProbe = (await table.top(OLDER_PROBE)) > 0n;
     for await (const streams of streamsOf(table, SCAN_ITEMS))
       yield streams.filter((stream) => stream !== OLDER_PROBE || hasOlderProbe);
@@ -107,7 +107,7 @@ export class DynamoTransfer implements LogTransfer {
   }
 
   async *#registered(): AsyncGenerator<string[]> {
-    const { table, registryTable: TableName } = this.#parts;
+    const { table, registryTable: TableName } = this.#options;
     const pages = paginate(async (from) => {
       const asked = { TableName, ProjectionExpression: 'stream_id', ConsistentRead: true, Limit: PAGE_ITEMS };
       const page = await table.client.send(new ScanCommand({ ...asked, ExclusiveStartKey: from })).catch((thrown) => {
@@ -122,7 +122,7 @@ export class DynamoTransfer implements LogTransfer {
   }
 
   async erasedThrough(stream: string): Promise<bigint> {
-    const { table, lifetime } = this.#parts;
+    const { table, lifetime } = this.#options;
     if (!isStreamId(stream)) return 0n;
     const { truncated, erased } = await table.removed(stream);
     const life = await lifetime.stream(stream);
@@ -137,7 +137,7 @@ export class DynamoTransfer implements LogTransfer {
 
   /** An op that was stored below the floor is in no segment. Retention appends it again (LIF-9). */
   async #assertNoLateOp(stream: string, after: bigint, floor: bigint): Promise<void> {
-    const { table, lifetime } = this.#parts;
+    const { table, lifetime } = this.#options;
     for (let from = after; from < floor;) {
       const { items, isLast } = await table.keysBetween(stream, from + 1n, floor);
       if (items.length === 0 && isLast) return;
@@ -152,7 +152,7 @@ export class DynamoTransfer implements LogTransfer {
   }
 
   async *keptIds(stream: string, after: bigint, through: bigint): AsyncGenerator<KeptId[]> {
-    const { table, lifetime } = this.#parts;
+    const { table, lifetime } = this.#options;
     for (let from = -I64_MAX - 1n; from < 0n && after < through;) {
       const { items, isLast } = await table.keysBetween(stream, from, -1n, ['op_id', 'op_seq']);
       const claims = items.map(toClaim).filter(({ opSeq }) => opSeq > after && opSeq <= through);
@@ -185,10 +185,10 @@ export class DynamoTransfer implements LogTransfer {
   async #ownerOf(stream: string, prefix: string): Promise<string> {
     const owner = (await this.#registry.get(registryKey(stream, 'prefix', prefix)))?.['replica_uuid']?.S;
     if (owner !== undefined) return owner;
-    throw new Fault('corrupt', `${this.#parts.registryTable}: the prefix ${JSON.stringify(prefix)} has no owner`);
+    throw new Fault('corrupt', `${this.#options.registryTable}: the prefix ${JSON.stringify(prefix)} has no owner`);
   }
 
   filler(mark: MoveMark): LogFiller {
-    return new DynamoFiller(this.#parts, mark);
+    return new DynamoFiller(this.#options, mark);
   }
 }

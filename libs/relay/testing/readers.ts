@@ -70,7 +70,7 @@ export class World {
     const { time } = this;
     const random = new SeededRandom(this.#seed++);
     const log = { warn: () => void counts.warnings++ };
-    const parts = { opStore: store, clock: time, sleeper: time, random, log, stopping: this.stop.signal };
+    const dependencies = { opStore: store, clock: time, sleeper: time, random, log, stopping: this.stop.signal };
     const metrics = {
       waiting: (readers: number) => void (counts.waiting = readers),
       woken: (source: string) => void counts.woken.push(source),
@@ -79,13 +79,13 @@ export class World {
       aboveHead: () => void counts.aboveHead++,
     };
     const bounds = { readersMax, pollMs: POLL_MS, notifiedPollMs: NOTIFIED_POLL_MS };
-    const wakeups = new Wakeups({ ...parts, ...bounds, changes: indexed ? store : null, broker, metrics });
+    const wakeups = new Wakeups({ ...dependencies, ...bounds, changes: indexed ? store : null, broker, metrics });
     const live = { heartbeatMs: HEARTBEAT_MS, slowMs: SLOW_MS };
-    const cursors = new CursorWatch({ ...parts, metrics });
+    const cursors = new CursorWatch({ ...dependencies, metrics });
     const pulls = new PullService({
-      ...parts,
+      ...dependencies,
       ...live,
-      layouts: new Layouts(parts.opStore),
+      layouts: new Layouts(dependencies.opStore),
       wakeups,
       metrics,
       cursors,

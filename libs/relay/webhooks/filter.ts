@@ -15,7 +15,7 @@ interface Scanned extends Range {
 
 /** Finds the ops that meet the `where` of one webhook, and notices a field that no event has. */
 export class WebhookFilter {
-  readonly #parts: { readonly opStore: BatchLog; readonly clock: Clock };
+  readonly #options: { readonly opStore: BatchLog; readonly clock: Clock };
   readonly #where: Where;
   readonly #digest: string;
   readonly #isWanted: (one: SequencedOp) => boolean;
@@ -24,12 +24,12 @@ export class WebhookFilter {
 
   /** An op that fails `isWanted` is no match, and shows nothing about the fields. */
   constructor(
-    parts: { opStore: BatchLog; clock: Clock },
+    options: { opStore: BatchLog; clock: Clock },
     where: Where,
     stored: FilterState | null,
     isWanted: (one: SequencedOp) => boolean,
   ) {
-    this.#parts = parts;
+    this.#options = options;
     this.#where = where;
     this.#isWanted = isWanted;
     this.#digest = hash('sha256', JSON.stringify(where)).slice(0, 16);
@@ -55,10 +55,10 @@ export class WebhookFilter {
     const known = cached !== null && cached.after <= after && after <= cached.last ? cached : null;
     let matches = known?.matches.filter(({ seq }) => seq > after) ?? [];
     let last = known?.last ?? after;
-    const nowMs = this.#parts.clock.monotonic();
+    const nowMs = this.#options.clock.monotonic();
     if (known === null || nowMs >= known.untilMs || !(await this.#isInLog(stream, matches[0]))) {
       const from = matches[0]?.before ?? last;
-      const { ops, next } = await this.#parts.opStore.read(stream, from, BATCH_OPS_MAX, bytesMax);
+      const { ops, next } = await this.#options.opStore.read(stream, from, BATCH_OPS_MAX, bytesMax);
       matches = ops.flatMap((one, at) => (this.meets(one) ? { ...one, before: ops[at - 1]?.seq ?? from } : []));
       last = next;
       this.#scanned = { after, last, matches, untilMs: nowMs + AHEAD_MS };
@@ -68,7 +68,7 @@ export class WebhookFilter {
 
   /** An erasure removes the start of a stream, so if one cached match is left, all later ones are. */
   async #isInLog(stream: string, match: Match | undefined): Promise<boolean> {
-    return match !== undefined && (await this.#parts.opStore.read(stream, match.before, 1)).ops[0]?.seq === match.seq;
+    return match !== undefined && (await this.#options.opStore.read(stream, match.before, 1)).ops[0]?.seq === match.seq;
   }
 
   meets({ seq, op }: SequencedOp): boolean {

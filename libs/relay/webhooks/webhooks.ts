@@ -11,12 +11,12 @@ import {
 } from '@tidemark/op-store';
 import { parseLayoutName } from '@tidemark/wire';
 import { MISSING_FIELD } from '@tidemark/wire/checks';
-import { WebhookDelivery, type DeliveryParts, type WebhookRow } from './delivery.ts';
+import { WebhookDelivery, type DeliveryOptions, type WebhookRow } from './delivery.ts';
 import type { Webhook } from './entry.ts';
 
-export interface WebhooksOptions extends DeliveryParts {
-  readonly opStore: DeliveryParts['opStore'] & Pick<OpStore, 'ends'>;
-  readonly hold: DeliveryParts['hold'] & { refresh(): Promise<void> };
+export interface WebhooksOptions extends DeliveryOptions {
+  readonly opStore: DeliveryOptions['opStore'] & Pick<OpStore, 'ends'>;
+  readonly hold: DeliveryOptions['hold'] & { refresh(): Promise<void> };
   readonly layouts?: Pick<Layouts, 'among'>;
   /** Creates the row unless there is one, and returns it. */
   create(webhook: Webhook): Promise<Consumer>;

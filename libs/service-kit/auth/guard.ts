@@ -28,7 +28,7 @@ export interface PartitionLookup {
   tableOfPartition(stream: string): Promise<string | null>;
 }
 
-interface GuardParts {
+interface GuardOptions {
   readonly authenticator: Authenticator;
   readonly access: Access;
   readonly layouts?: PartitionLookup | undefined;
@@ -148,7 +148,15 @@ type Judgement =
   | { readonly kind: 'lacking'; readonly caller: Caller; readonly lack: string };
 
 /** Checks the credentials (401), then the rights of the caller (403). */
-export function guardOf({ authenticator, access, layouts, signedRoutes = [], clock, log, metrics }: GuardParts): Guard {
+export function guardOf({
+  authenticator,
+  access,
+  layouts,
+  signedRoutes = [],
+  clock,
+  log,
+  metrics,
+}: GuardOptions): Guard {
   const refusals = metrics.counter(
     'tidemark_auth_refused_total',
     'Requests refused for missing or invalid credentials (401) or missing grants (403).',

@@ -98,7 +98,7 @@ export const openDoorRule =
     });
   };
 
-interface Parts {
+interface Options {
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -106,20 +106,20 @@ interface Parts {
 /** Returns null if authentication is off. */
 export async function openAuthenticator(
   settings: Settings<typeof authSettings>,
-  parts: Parts,
+  options: Options,
 ): Promise<Authenticator | null> {
   switch (settings.TIDEMARK_AUTH) {
     case undefined:
     case 'none':
       return null;
     case 'tokens':
-      return openTokens({ ...parts, file: settings.TIDEMARK_TOKENS_FILE ?? '' });
+      return openTokens({ ...options, file: settings.TIDEMARK_TOKENS_FILE ?? '' });
     case 'jwt':
-      return openForJwt(settings, parts);
+      return openForJwt(settings, options);
   }
 }
 
-async function openForJwt(settings: Settings<typeof authSettings>, parts: Parts): Promise<Authenticator> {
+async function openForJwt(settings: Settings<typeof authSettings>, options: Options): Promise<Authenticator> {
   const { TIDEMARK_TOKENS_FILE: file, TIDEMARK_JWT_AUDIENCE: audience } = settings;
   const keys = (settings.TIDEMARK_JWKS_URL ??
     settings.TIDEMARK_JWT_PUBLIC_KEY ??
@@ -127,16 +127,16 @@ async function openForJwt(settings: Settings<typeof authSettings>, parts: Parts)
     settings.TIDEMARK_JWT_KEY)!;
   const isSecret = secretOf(keys) !== null;
   if (isSecret && settings.TIDEMARK_JWT_KEY !== undefined)
-    parts.log.warn(
+    options.log.warn(
       'TIDEMARK_JWT_KEY is used as a shared secret: to make that explicit set TIDEMARK_JWT_SECRET instead, or TIDEMARK_JWT_PUBLIC_KEY for a public key',
     );
-  const issuer = await openJwt({ ...parts, keys, issuer: settings.TIDEMARK_JWT_ISSUER, audience });
-  const tokens = file === undefined ? null : await openTokens({ ...parts, file, issuer });
+  const issuer = await openJwt({ ...options, keys, issuer: settings.TIDEMARK_JWT_ISSUER, audience });
+  const tokens = file === undefined ? null : await openTokens({ ...options, file, issuer });
   const authenticator = tokens ?? issuer;
   const problems = new Set(authenticator.problems());
   // A key in a file often signs for this application alone, so there only the log mentions the audience.
   if (audience === undefined && !isSecret && !tokens?.namesApplication) problems.add(NO_AUDIENCE);
-  for (const { problem, fix } of problems) parts.log.warn(`${problem}: ${fix}`);
+  for (const { problem, fix } of problems) options.log.warn(`${problem}: ${fix}`);
   return authenticator;
 }
 

@@ -34,7 +34,7 @@ const UNPROVEN_PART = 1 / 4;
 /** These are served at any load, because orchestrators restart a process whose probes fail. */
 const PROBES: readonly (string | undefined)[] = ['/livez', '/readyz', '/metrics'];
 
-interface LoadParts {
+interface LoadOptions {
   readonly metrics: Metrics;
   readonly clock: Clock;
   readonly sleeper: Sleeper;
@@ -56,7 +56,7 @@ export class HttpLoad {
   readonly #abandoned = new Set<FastifyRequest>();
   readonly #refused;
 
-  constructor(bounds: HttpBounds, { metrics, clock, sleeper }: LoadParts) {
+  constructor(bounds: HttpBounds, { metrics, clock, sleeper }: LoadOptions) {
     this.bounds = bounds;
     this.traffic = new Traffic(clock);
     this.#pace = new BodyPace(bounds, clock, sleeper);

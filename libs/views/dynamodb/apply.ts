@@ -31,7 +31,7 @@ import {
   fitsKey,
 } from './views-table.ts';
 
-export interface ApplyParts {
+export interface ApplyOptions {
   readonly table: ViewsTable;
   /** Documents that one call writes at the same time. */
   readonly callsMax: number;
@@ -46,7 +46,7 @@ const NAME_BYTES_MAX = 65_535;
  * others.
  */
 export async function apply(
-  { table, callsMax }: ApplyParts,
+  { table, callsMax }: ApplyOptions,
   stream: string,
   epoch: number,
   all: readonly ViewChange[],

@@ -39,10 +39,10 @@ export async function createViewsTable(client: DynamoClient, name: string, sleep
 
 /** Throws `misconfigured` unless a worker can use the table: see probeTable. Writes nothing. */
 export async function probeViewsTable(
-  parts: ProbeWaits & { readonly client: DynamoClient; readonly table: string },
+  options: ProbeWaits & { readonly client: DynamoClient; readonly table: string },
 ): Promise<void> {
-  const table = { setting: 'FOLD_VIEWS_TABLE', definition: viewsTable(parts.table), rights: RIGHTS };
-  refuseProblems((await probeTable(parts, table)).problems);
+  const table = { setting: 'FOLD_VIEWS_TABLE', definition: viewsTable(options.table), rights: RIGHTS };
+  refuseProblems((await probeTable(options, table)).problems);
 }
 
 /** No worker folds this stream; and if one does, no condition below can hold. */

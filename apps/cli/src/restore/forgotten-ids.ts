@@ -1,4 +1,4 @@
-import { type LifetimeParts, pagesOf } from '@tidemark/lifetime';
+import { type LifetimeOptions, pagesOf } from '@tidemark/lifetime';
 
 const NAMES_MAX = 10;
 
@@ -6,7 +6,7 @@ const NAMES_MAX = 10;
 export async function forgottenIdsWarning({
   database,
   lifetime,
-}: Pick<LifetimeParts, 'database' | 'lifetime'>): Promise<string | null> {
+}: Pick<LifetimeOptions, 'database' | 'lifetime'>): Promise<string | null> {
   const names: string[] = [];
   for await (const page of pagesOf((after, limit) => database.streams(after, limit, 'store'))) {
     const streams = page.map(({ stream }) => stream);

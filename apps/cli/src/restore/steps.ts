@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { existsSync, realpathSync } from 'node:fs';
 import path from 'node:path';
 import { announceRestore } from '@tidemark/broker';
-import { leaveArchive, type LifetimeParts, recogniseCopy, recover, WEBHOOKS_HELD } from '@tidemark/lifetime';
+import { leaveArchive, type LifetimeOptions, recogniseCopy, recover, WEBHOOKS_HELD } from '@tidemark/lifetime';
 import { allConsumers, type ConsumerStore } from '@tidemark/op-store';
 import { readBackupNote } from '@tidemark/stores/backup-note';
 import { openBroker } from '@tidemark/stores/broker';
@@ -24,7 +24,7 @@ import {
   usage,
   withProgress,
 } from '../kit/terminal.ts';
-import { openLogToWrite, openServiceViews, PARTS, writerSettings } from '../wiring.ts';
+import { openLogToWrite, openServiceViews, STORE_OPTIONS, writerSettings } from '../wiring.ts';
 import { copyBackup, isOpenElsewhere } from './files.ts';
 import { forgottenIdsWarning } from './forgotten-ids.ts';
 
@@ -99,8 +99,8 @@ async function refuseRunningServices(): Promise<void> {
  * printed a warning.
  */
 async function takeOver(call: Call, report: Progress): Promise<boolean> {
-  const parts = await openLogToWrite(process.env, { info() {}, warn: printWarning });
-  const { database, lifetime, archive } = parts;
+  const options = await openLogToWrite(process.env, { info() {}, warn: printWarning });
+  const { database, lifetime, archive } = options;
   try {
     await lifetime.enable();
     const log = await lifetime.log();
@@ -114,14 +114,14 @@ async function takeOver(call: Call, report: Progress): Promise<boolean> {
       throw new Error('the log has no ops: restore the database first, and set the stores as for the relay');
     report('beginning a timeline');
     // This acts like a new value of RELAY_RESTORED, because a snapshot or base backup does not look like a copy.
-    await recogniseCopy(parts, `tidemark restore ${randomUUID()}`);
-    await announceTimeline(parts);
-    if (leavesArchive) await leaveArchive(parts);
-    if (await hasWebhooks(parts.consumers)) complain(WEBHOOKS_HELD);
-    const forgotten = await forgottenIdsWarning(parts);
+    await recogniseCopy(options, `tidemark restore ${randomUUID()}`);
+    await announceTimeline(options);
+    if (leavesArchive) await leaveArchive(options);
+    if (await hasWebhooks(options.consumers)) complain(WEBHOOKS_HELD);
+    const forgotten = await forgottenIdsWarning(options);
     if (forgotten !== null) complain(forgotten);
     if (archive === null || leavesArchive) return true;
-    return await recoverAll(call, parts, report);
+    return await recoverAll(call, options, report);
   } finally {
     await archive?.close();
     await database.close();
@@ -136,13 +136,13 @@ async function hasNotedLoss(): Promise<boolean> {
 }
 
 /** An ingest that starts before the relay would otherwise report the restored queue as a loss. */
-async function announceTimeline({ lifetime, clock }: LifetimeParts): Promise<void> {
+async function announceTimeline({ lifetime, clock }: LifetimeOptions): Promise<void> {
   const settings = writerSettings(process.env);
   const base = (await lifetime.log())?.bases.at(-1);
   const hasFile = settings.TIDEMARK_BROKER === 'embedded' && existsSync(queueFile(settings));
   if (base === undefined || !(hasFile || settings.TIDEMARK_BROKER === 'postgres')) return;
   const use = { service: 'restore', check: 'broker', postgres: relayPostgres(settings) };
-  const broker = await openBroker(settings, use, PARTS);
+  const broker = await openBroker(settings, use, STORE_OPTIONS);
   await announceRestore(broker, { base, atMs: clock.now() }).finally(() => broker.close());
 }
 
@@ -176,13 +176,13 @@ function printWarning(fields: object, message: string): void {
   complain(message + details.join(''));
 }
 
-async function recoverAll({ values, flags, json }: Call, parts: LifetimeParts, report: Progress): Promise<boolean> {
+async function recoverAll({ values, flags, json }: Call, options: LifetimeOptions, report: Progress): Promise<boolean> {
   const request = { adopt: values.adopt, skipsMissing: flags.has('skip-missing') };
   const sum = { appended: 0, erased: 0 };
   let isClean = true;
   let after: string | undefined;
   do {
-    const step = await recover(parts, { ...request, after });
+    const step = await recover(options, { ...request, after });
     sum.appended += step.appended;
     sum.erased += step.erased;
     for (const warning of step.warnings) complain(warning);

@@ -30,7 +30,7 @@ export type ReadWait = (
   reply: FastifyReply,
 ) => Promise<HttpResponse | undefined>;
 
-interface WaitParts {
+interface WaitOptions {
   readonly worker: Pick<FoldWorker, 'waitFor' | 'partitions'>;
   readonly opStore: OpStore;
   readonly timelines?: { readonly base: bigint } | undefined;
@@ -46,17 +46,17 @@ type Waited = Pick<NotFolded, 'heads'> & { readonly reached: boolean; readonly s
  * `min_seq` waits until the stream is folded through that seq, `min_op` until the op with that id is folded (FLD-8).
  * The wait ends after `wait` seconds, when the reader disconnects, and when the service stops.
  */
-export function readWait(parts: WaitParts): ReadWait {
+export function readWait(options: WaitOptions): ReadWait {
   return async (stream, request, reply) => {
     const query = request.query as Record<string, unknown>;
     const [minSeq, minOp, ms] = [minSeqOf(query), minOpOf(query), waitMs(query)];
     if (minSeq !== undefined && minOp !== undefined)
       throw new Fault('malformed', 'min_op: cannot be combined with min_seq');
     if (minSeq === undefined && minOp === undefined) return undefined;
-    const over = ms > 0 ? AbortSignal.any([parts.stopping, whenGone(request, reply)]) : parts.stopping;
-    const { partitions } = parts.worker;
-    const waitFor = parts.worker.waitFor.bind(parts.worker);
-    const waits = { ...parts, waitFor, streamsOf: () => partitions.layouts.streamsOf(stream) };
+    const over = ms > 0 ? AbortSignal.any([options.stopping, whenGone(request, reply)]) : options.stopping;
+    const { partitions } = options.worker;
+    const waitFor = options.worker.waitFor.bind(options.worker);
+    const waits = { ...options, waitFor, streamsOf: () => partitions.layouts.streamsOf(stream) };
     let waited: Waited;
     if (minSeq === undefined) waited = await waitForOp(waits, stream, minOp!, ms, over);
     else if (minSeq === 'head') waited = await waitForHeads(waits, await waits.streamsOf(), ms, over);
@@ -68,7 +68,7 @@ export function readWait(parts: WaitParts): ReadWait {
     // The token may have expired during the wait.
     if (ms > 0) await assertStillAllowed(request);
     if (waited.reached) return undefined;
-    return late(waited, await TableMarks.read(parts.views, await partitions.streamsOf(stream)));
+    return late(waited, await TableMarks.read(options.views, await partitions.streamsOf(stream)));
   };
 }
 

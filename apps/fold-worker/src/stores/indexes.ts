@@ -2,7 +2,7 @@ import { type Logger, type Sleeper, asFault } from '@tidemark/kernel';
 import type { FoldTables } from '@tidemark/tables';
 import type { FieldIndex, Views } from '@tidemark/views';
 
-interface IndexParts {
+interface IndexOptions {
   readonly views: Pick<Views, 'setIndexes'>;
   /** The indexes that the reducers declare. */
   readonly declared: readonly FieldIndex[];
@@ -20,13 +20,13 @@ const RETRY_MS = 30_000;
  * the same documents, only more slowly.
  */
 export class IndexKeeper {
-  readonly #parts: IndexParts;
+  readonly #options: IndexOptions;
   /** The indexes that were set last, as a text to compare. */
   #set: string | null = null;
   #problem: string | null = null;
 
-  constructor(parts: IndexParts) {
-    this.#parts = parts;
+  constructor(options: IndexOptions) {
+    this.#options = options;
   }
 
   /** Returns the warnings for the readiness probe. */
@@ -37,13 +37,13 @@ export class IndexKeeper {
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       await this.tick(signal);
-      await this.#parts.sleeper.sleep(this.#problem === null ? LOOK_MS : RETRY_MS, signal);
+      await this.#options.sleeper.sleep(this.#problem === null ? LOOK_MS : RETRY_MS, signal);
     }
   }
 
   /** Never rejects. */
   async tick(signal: AbortSignal): Promise<void> {
-    const { views, log } = this.#parts;
+    const { views, log } = this.#options;
     const indexes = this.#wanted();
     const text = JSON.stringify(indexes);
     if (text === this.#set) return;
@@ -62,7 +62,7 @@ export class IndexKeeper {
   }
 
   #wanted(): FieldIndex[] {
-    const { declared, tables } = this.#parts;
+    const { declared, tables } = this.#options;
     const ofTables = [...tables.all().values()].flatMap(({ table, indexed }) =>
       indexed.map(({ text }) => ({ kind: table, field: text })),
     );

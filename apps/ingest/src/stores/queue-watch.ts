@@ -4,7 +4,7 @@ import { Fault, type Sleeper, asFault } from '@tidemark/kernel';
 import type { Metrics, ServiceContext } from '@tidemark/service-kit';
 import { parsePartitionName, streamName, tenantOfQueue } from '@tidemark/wire';
 
-interface QueueWatchParts extends Pick<ServiceContext, 'log' | 'metrics'> {
+interface QueueWatchOptions extends Pick<ServiceContext, 'log' | 'metrics'> {
   readonly broker: Pick<Broker, 'verifyQueues' | 'queues' | 'statsOf'>;
   readonly losses: Pick<QueueLosses, 'check'>;
   /** Returns the tenants whose queues are measured. */
@@ -20,15 +20,15 @@ const LAST_CHECK_MS_MAX = 1000;
  * replica makes the same check, so only a finding in what all tenants share makes the service not ready.
  */
 export class QueueWatch {
-  readonly #parts: QueueWatchParts;
+  readonly #options: QueueWatchOptions;
   readonly #gauges: QueueGauges;
   /** The findings that are not repaired, by queue. */
   #unusable = new Map<string | null, QueueFinding[]>();
   #failed = false;
 
-  constructor(parts: QueueWatchParts) {
-    this.#parts = parts;
-    this.#gauges = queueGauges(parts.metrics);
+  constructor(options: QueueWatchOptions) {
+    this.#options = options;
+    this.#gauges = queueGauges(options.metrics);
   }
 
   /** The readiness check, which rejects while something that all tenants share is misconfigured. */
@@ -43,7 +43,7 @@ export class QueueWatch {
   }
 
   warnings(): string[] {
-    const tenants = new Set(this.#parts.tenants());
+    const tenants = new Set(this.#options.tenants());
     return [...this.#unusable].flatMap(([queue, findings]) => {
       if (queue === null || !tenants.has(tenantOfQueue(queue))) return [];
       const what = tenants.has(queue)
@@ -65,19 +65,19 @@ export class QueueWatch {
   async look(): Promise<void> {
     try {
       // One queue that cannot be verified must not hide the losses of the others.
-      this.#take(await this.#parts.broker.verifyQueues().finally(() => this.checkLosses()));
+      this.#take(await this.#options.broker.verifyQueues().finally(() => this.checkLosses()));
       await this.#measure();
       this.#failed = false;
     } catch (thrown) {
       this.#gauges.forgetAll();
-      if (!this.#failed) this.#parts.log.warn({ err: asFault(thrown) }, 'cannot check the queues');
+      if (!this.#failed) this.#options.log.warn({ err: asFault(thrown) }, 'cannot check the queues');
       this.#failed = true;
     }
   }
 
   /** Never rejects: the queues are also measured while the id store is unreachable. */
   async checkLosses(): Promise<void> {
-    const { broker, losses, tenants, log } = this.#parts;
+    const { broker, losses, tenants, log } = this.#options;
     await queuesOf(broker, tenants())
       // The broker does not list a tenant's queue while it is deleted.
       .then((queues) => losses.check([...new Set([...queues, ...tenants()])]))
@@ -102,7 +102,7 @@ export class QueueWatch {
   }
 
   #take(findings: readonly QueueFinding[]): void {
-    const { log } = this.#parts;
+    const { log } = this.#options;
     for (const { queueName: tenant, detail, repaired } of findings) {
       if (repaired) log.warn({ tenant, detail }, 'queue configuration was changed and has been repaired');
       else if (!this.#unusable.get(tenant)?.some((before) => before.detail === detail))
@@ -116,7 +116,7 @@ export class QueueWatch {
 
   /** Skips tenants whose queue this process has not opened. */
   async #measure(): Promise<void> {
-    const { broker, tenants } = this.#parts;
+    const { broker, tenants } = this.#options;
     const stats = statsByTenant(await broker.statsOf(await queuesOf(broker, tenants())));
     this.#gauges.keepOnly(stats);
     for (const [tenant, ofTenant] of stats) this.#gauges.measured(tenant, ofTenant);

@@ -7,7 +7,7 @@ import { ManualTime } from '@tidemark/kernel/testing';
 import { systemSleeper } from '@tidemark/service-kit';
 import { SECRET_PLACEHOLDER } from '@tidemark/tables';
 import { type SettingsFolder, parseTenant, settingsFolder } from '@tidemark/tables/files';
-import { SettingsDirectory, type SettingsDirectoryParts } from './open-tables.ts';
+import { SettingsDirectory, type SettingsDirectoryOptions } from './open-tables.ts';
 
 let compileSchema: SchemaCompiler;
 let root: string;
@@ -34,7 +34,7 @@ async function reported(event: string): Promise<void> {
   while (!events.includes(event)) await new Promise<void>((resolve) => heard.push(resolve));
 }
 
-const parts = (more: Partial<SettingsDirectoryParts> = {}): SettingsDirectoryParts => ({
+const parts = (more: Partial<SettingsDirectoryOptions> = {}): SettingsDirectoryOptions => ({
   folder: settingsFolder(root),
   parse: (tenant, files) => parseTenant(tenant, files, { retentionMsMin: 120_000, compileSchema }),
   async pingBroker() {},
@@ -53,7 +53,7 @@ const parts = (more: Partial<SettingsDirectoryParts> = {}): SettingsDirectoryPar
   },
   ...more,
 });
-const open = (more?: Partial<SettingsDirectoryParts>) => SettingsDirectory.open(parts(more));
+const open = (more?: Partial<SettingsDirectoryOptions>) => SettingsDirectory.open(parts(more));
 
 function write(name: string, content: unknown): void {
   const file = path.join(root, name);

@@ -10,7 +10,7 @@ const PAUSE_MS_MIN = 10_000;
 /** A slow survey is repeated less often, so that it keeps the store busy a twentieth of the time at most. */
 const PAUSE_FACTOR = 20;
 
-interface Parts {
+interface Options {
   readonly metrics: Metrics;
   readonly clock: Clock;
   readonly log: Pick<Logger, 'warn'>;
@@ -29,9 +29,9 @@ type Shown = readonly [gauge: Gauge, value: (consumer: Seen) => number];
  * reader gets: a store that hangs must not take the other metrics with it, and a relay that nobody watches reads
  * nothing.
  */
-export function watchConsumers(consumers: Pick<Consumers, 'list'>, parts: Parts): void {
-  const gauges = new ConsumerGauges(consumers, parts);
-  parts.metrics.gaugeOf(
+export function watchConsumers(consumers: Pick<Consumers, 'list'>, options: Options): void {
+  const gauges = new ConsumerGauges(consumers, options);
+  options.metrics.gaugeOf(
     'tidemark_consumers_age_seconds',
     'Age of the consumer gauges. A scrape refreshes them for the next, at most every 10 s, unless the store fails.',
     () => {
@@ -43,7 +43,7 @@ export function watchConsumers(consumers: Pick<Consumers, 'list'>, parts: Parts)
 
 class ConsumerGauges {
   readonly #consumers: Pick<Consumers, 'list'>;
-  readonly #parts: Parts;
+  readonly #options: Options;
   readonly #count: Gauge;
   readonly #gauges: readonly Shown[];
   #surveyedAtMs: number;
@@ -51,26 +51,26 @@ class ConsumerGauges {
   #nextAtMs = -Infinity;
   #isFailing = false;
 
-  constructor(consumers: Pick<Consumers, 'list'>, parts: Parts) {
-    const { metrics, clock } = parts;
+  constructor(consumers: Pick<Consumers, 'list'>, options: Options) {
+    const { metrics, clock } = options;
     this.#consumers = consumers;
-    this.#parts = parts;
+    this.#options = options;
     this.#surveyedAtMs = clock.monotonic();
     this.#count = metrics.gauge('tidemark_consumers', 'Consumers and webhooks of the log.', ['kind']);
     this.#gauges = gaugesOfEach(metrics);
   }
 
   get ageMs(): number {
-    return this.#parts.clock.monotonic() - this.#surveyedAtMs;
+    return this.#options.clock.monotonic() - this.#surveyedAtMs;
   }
 
   refreshIfDue(): void {
-    if (this.#parts.clock.monotonic() >= this.#nextAtMs) void this.#refresh();
+    if (this.#options.clock.monotonic() >= this.#nextAtMs) void this.#refresh();
   }
 
   /** Never rejects. After a failure the gauges keep their values, so that no alert ends by mistake. */
   async #refresh(): Promise<void> {
-    const { clock, log } = this.#parts;
+    const { clock, log } = this.#options;
     const startedMs = clock.monotonic();
     this.#nextAtMs = Infinity;
     try {
@@ -91,7 +91,7 @@ class ConsumerGauges {
     let after: string | null = null;
     do {
       const { consumers, next } = await this.#consumers.list(after, CONSUMER_PAGE_MAX);
-      const nowMs = this.#parts.clock.now();
+      const nowMs = this.#options.clock.now();
       for (const { kind } of consumers) counts[kind]++;
       // A series of zeros means a misspelt stream, but a split table may well have empty ones.
       const watched = consumers.filter(({ head, partitions }) => head > 0n || partitions === undefined);

@@ -1,6 +1,6 @@
 import { announceRestore, type Broker } from '@tidemark/broker';
 import { asFault } from '@tidemark/kernel';
-import type { LifetimeParts, Timelines } from '@tidemark/lifetime';
+import type { LifetimeOptions, Timelines } from '@tidemark/lifetime';
 
 const EVERY_MS = 5000;
 
@@ -12,7 +12,7 @@ const EVERY_MS = 5000;
 export async function forgetIdsOfRestores(
   broker: Pick<Broker, 'acquireLease' | 'leaseOwner'>,
   timelines: Pick<Timelines, 'base'>,
-  { clock, sleeper, log }: Pick<LifetimeParts, 'clock' | 'sleeper' | 'log'>,
+  { clock, sleeper, log }: Pick<LifetimeOptions, 'clock' | 'sleeper' | 'log'>,
 ): Promise<(signal: AbortSignal) => Promise<void>> {
   let announcedBase = 0n;
   const announce = async (): Promise<void> => {

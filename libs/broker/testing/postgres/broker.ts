@@ -17,8 +17,8 @@ export class PostgresHarness implements BrokerHarness {
 
   open = async (options: Partial<PostgresBrokerOptions> = {}): Promise<PostgresQueues> => {
     const warn = (message: string): void => void this.warnings.push(message);
-    const parts = { clock: realTime, sleeper: realTime, random: chance, warn, caFileSetting: 'SPEC_CA_FILE' };
-    const broker = closeAfterTest(await connectPostgresBroker({ ...parts, ...this.#options, ...options }));
+    const dependencies = { clock: realTime, sleeper: realTime, random: chance, warn, caFileSetting: 'SPEC_CA_FILE' };
+    const broker = closeAfterTest(await connectPostgresBroker({ ...dependencies, ...this.#options, ...options }));
     this.#opened.push(broker);
     return broker;
   };

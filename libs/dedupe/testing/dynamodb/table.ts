@@ -6,7 +6,7 @@ import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import type { Claim, DedupeKey, Deduplicator } from '../../index.ts';
 import type { DedupeCase, DedupeHarness, DedupeManifest } from '../index.ts';
 import type { DynamodbDedupeMetrics } from '../../dynamodb/calls.ts';
-import { type DynamodbDedupeParts, dynamodbDeduplicator } from '../../dynamodb/index.ts';
+import { type DynamodbDedupeDependencies, dynamodbDeduplicator } from '../../dynamodb/index.ts';
 import { type Item, createDedupeTable } from '../../dynamodb/table.ts';
 
 export const LEASE_MS = 30_000;
@@ -43,8 +43,8 @@ export class SpecTable {
     return table;
   }
 
-  open(parts: Partial<DynamodbDedupeParts> = {}): Promise<Deduplicator> {
-    return openStore(watched(this.client), this.time, { table: this.name, ...parts });
+  open(dependencies: Partial<DynamodbDedupeDependencies> = {}): Promise<Deduplicator> {
+    return openStore(watched(this.client), this.time, { table: this.name, ...dependencies });
   }
 
   async items(): Promise<Item[]> {
@@ -66,7 +66,7 @@ let stores = 0;
 export function openStore(
   client: DynamoClient,
   time: ManualTime,
-  parts: Partial<DynamodbDedupeParts> = {},
+  dependencies: Partial<DynamodbDedupeDependencies> = {},
 ): Promise<Deduplicator> {
   return dynamodbDeduplicator({
     client,
@@ -76,7 +76,7 @@ export function openStore(
     random: new SeededRandom(++stores),
     log: new RecordedLog(),
     metrics: new RecordedMetrics(),
-    ...parts,
+    ...dependencies,
   });
 }
 
@@ -125,7 +125,7 @@ export class ScriptedTable {
     this.#script = script;
   }
 
-  async open(parts: Partial<DynamodbDedupeParts> = {}): Promise<Deduplicator> {
+  async open(dependencies: Partial<DynamodbDedupeDependencies> = {}): Promise<Deduplicator> {
     const rightTable: DynamoClient = {
       send: async ({ constructor }) => RIGHT[constructor.name] as never,
     };
@@ -135,7 +135,7 @@ export class ScriptedTable {
       this.sent.push(call);
       return this.#script(call, signal) ?? undefined;
     });
-    const store = await openStore(client, this.time, parts);
+    const store = await openStore(client, this.time, dependencies);
     isOpen = true;
     return store;
   }

@@ -28,8 +28,8 @@ export class PostgresHarness implements DedupeHarness {
       throw new Error(message);
     };
     // Under load, a test may wait longer for a connection than a client should.
-    const parts = { clock: time, sleeper: time, random, statements, warn, acquireTimeoutMs: 30_000 };
-    const store = closeAfterTest(await connectPostgresDeduplicator({ url: this.#url, ...parts }));
+    const options = { clock: time, sleeper: time, random, statements, warn, acquireTimeoutMs: 30_000 };
+    const store = closeAfterTest(await connectPostgresDeduplicator({ url: this.#url, ...options }));
     this.#opened.push(store);
     return store;
   };

@@ -60,8 +60,8 @@ export class Scratch {
     const { url, time } = this;
     const warn = (message: string): void => void this.warnings.push(message);
     const random = new SeededRandom(this.#opened.length);
-    const parts = { url, clock: time, sleeper: time, random, warn, poolMax: 4 };
-    const stores = closeAfterTest(await connectPostgres({ ...parts, ...options }));
+    const dependencies = { url, clock: time, sleeper: time, random, warn, poolMax: 4 };
+    const stores = closeAfterTest(await connectPostgres({ ...dependencies, ...options }));
     this.#opened.push(stores);
     return stores;
   }

@@ -34,11 +34,11 @@ export const REVISIONS: Revisions = new Map([
 
 export const through = (foldedThrough: bigint): WatermarkState => ({ ...NOTHING_FOLDED, foldedThrough });
 
-export function version(parts: Partial<RegisterVersion>): RegisterVersion {
-  return { rank: 0n, lamport: 1n, site: 0n, seq: 1n, ...parts };
+export function version(overrides: Partial<RegisterVersion>): RegisterVersion {
+  return { rank: 0n, lamport: 1n, site: 0n, seq: 1n, ...overrides };
 }
 
-export function change(parts: Partial<RegisterChange>): RegisterChange {
+export function change(overrides: Partial<RegisterChange>): RegisterChange {
   return {
     effect: 'register',
     kind: 'events',
@@ -49,17 +49,17 @@ export function change(parts: Partial<RegisterChange>): RegisterChange {
     value: 'null',
     rule: 'higher',
     version: version({}),
-    ...parts,
+    ...overrides,
   };
 }
 
 /** The add of a member of a set. */
-export function add(member: string, parts: Partial<RegisterChange> = {}): RegisterChange {
-  return change({ field: 'labels', shape: 'set', member, value: JSON.stringify(member), rule: 'lower', ...parts });
+export function add(member: string, overrides: Partial<RegisterChange> = {}): RegisterChange {
+  return change({ field: 'labels', shape: 'set', member, value: JSON.stringify(member), rule: 'lower', ...overrides });
 }
 
-export function remove(member: string, parts: Partial<RemoveChange> = {}): RemoveChange {
-  return { effect: 'remove', kind: 'events', id: 'e1', field: 'labels', shape: 'set', member, seq: 9n, ...parts };
+export function remove(member: string, overrides: Partial<RemoveChange> = {}): RemoveChange {
+  return { effect: 'remove', kind: 'events', id: 'e1', field: 'labels', shape: 'set', member, seq: 9n, ...overrides };
 }
 
 /** Makes the first epoch's rows visible. */
@@ -128,8 +128,8 @@ export async function startBuild(views: Views, stream = STREAM): Promise<number>
   return build.epoch;
 }
 
-export function parkedOp(seq: bigint, parts: Partial<ParkedOp> = {}): ParkedOp {
-  return { seq, opId: `op-${seq}`, reason: 'why', parkedAtMs: 1_790_000_000_123, attempts: 1, ...parts };
+export function parkedOp(seq: bigint, overrides: Partial<ParkedOp> = {}): ParkedOp {
+  return { seq, opId: `op-${seq}`, reason: 'why', parkedAtMs: 1_790_000_000_123, attempts: 1, ...overrides };
 }
 
 /** Opens views over the given store. */

@@ -42,10 +42,10 @@ export async function specTable(endpoint: string): Promise<SpecTable> {
 
 export const STREAM = '0.events';
 
-export function change(id: string, lamport: number, parts: Partial<RegisterChange> = {}): RegisterChange {
+export function change(id: string, lamport: number, overrides: Partial<RegisterChange> = {}): RegisterChange {
   const version = { rank: 0n, lamport: BigInt(lamport), site: 0n, seq: BigInt(lamport) };
   const cell = { kind: 'events', id, field: 'body', shape: 'register', member: '' } as const;
-  return { effect: 'register', ...cell, value: String(lamport), rule: 'higher', version, ...parts };
+  return { effect: 'register', ...cell, value: String(lamport), rule: 'higher', version, ...overrides };
 }
 
 /** Adds of the members, to a set. */

@@ -1,11 +1,17 @@
-import { type IngestResponse, type IngestParts, IngestService, fixedTables, openTable } from '@tidemark/ingest';
+import {
+  type IngestResponse,
+  type IngestServiceOptions,
+  IngestService,
+  fixedTables,
+  openTable,
+} from '@tidemark/ingest';
 import type { Scheduler } from '../scheduler/scheduler.ts';
 import { SimProcess } from '../scheduler/sim-process.ts';
 import type { SimBackends } from './sim-backends.ts';
 import { CALM, type IngestWeather } from './weather.ts';
 
 /** What a mutant puts in place of a sound part. */
-export type Meddle = (parts: IngestParts) => IngestParts;
+export type Meddle = (parts: IngestServiceOptions) => IngestServiceOptions;
 
 export interface GatewayParts {
   readonly leaseMs: number;

@@ -1,6 +1,6 @@
 import type { Archive } from '@tidemark/archive';
 import { asFault, Fault } from '@tidemark/kernel';
-import { type LifetimeParts, parseRules, recogniseCopy, Retention, Timelines, wholeLog } from '@tidemark/lifetime';
+import { type LifetimeOptions, parseRules, recogniseCopy, Retention, Timelines, wholeLog } from '@tidemark/lifetime';
 import type { OpStore } from '@tidemark/op-store';
 import { dynamoLog, type DynamoOpStoreOptions } from '@tidemark/op-store/dynamodb';
 import { clientOf } from '../dynamo/sim-client.ts';
@@ -42,7 +42,7 @@ export const processOf = ({ scheduler }: LifetimeWorld, name: string): SimProces
 export class Host {
   readonly kind: 'relay' | 'fold';
   readonly process: SimProcess;
-  readonly parts: LifetimeParts;
+  readonly parts: LifetimeOptions;
   readonly timelines: Timelines;
   readonly log: OpStore;
   readonly #world: LifetimeWorld;

@@ -7,7 +7,7 @@ import { Layouts } from '@tidemark/op-store';
 import { Intake, Router } from '@tidemark/relay';
 import { parsePartitionName, parseStreamName, tenantOfQueue } from '@tidemark/wire';
 import type { Progress } from '../../kit/terminal.ts';
-import { PARTS } from '../../wiring.ts';
+import { STORE_OPTIONS } from '../../wiring.ts';
 import type { Site } from './site.ts';
 
 const OPS_PAGE = 1000;
@@ -45,20 +45,20 @@ export class QueueDrain {
   }
 
   static async open(site: Site): Promise<QueueDrain> {
-    const parts = await site.lifetimeParts();
-    const timelines = new Timelines(parts);
+    const options = await site.lifetimeParts();
+    const timelines = new Timelines(options);
     await timelines.refresh();
     const seen = { appended: 0, warning: '' };
     const log = { warn: (fields: object, text: string) => void (seen.warning = `${text} ${JSON.stringify(fields)}`) };
-    const opStore = eventLogs(parts, wholeLog(parts), timelines).eventLog;
+    const opStore = eventLogs(options, wholeLog(options), timelines).eventLog;
     const broker = await site.broker();
-    const router = new Router({ ...PARTS, opStore, consumers: (await site.log()).consumers, log });
+    const router = new Router({ ...STORE_OPTIONS, opStore, consumers: (await site.log()).consumers, log });
     const intake = new Intake({
-      ...PARTS,
+      ...STORE_OPTIONS,
       broker,
       opStore,
       router,
-      owner: `move-${Buffer.from(PARTS.random.bytes(8)).toString('hex')}`,
+      owner: `move-${Buffer.from(STORE_OPTIONS.random.bytes(8)).toString('hex')}`,
       log,
       metrics: { appended: (count) => void (seen.appended += count), repeated() {}, parked() {} },
     });
@@ -71,7 +71,7 @@ export class QueueDrain {
 
   /** Resolves to the number of new ops. Throws `conflict` if the queue does not get shorter. */
   async run(report: Progress): Promise<number> {
-    const { clock, sleeper } = PARTS;
+    const { clock, sleeper } = STORE_OPTIONS;
     let least = await this.pending();
     if (least === 0n) return 0;
     const stop = new AbortController();

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import type { Broker } from '@tidemark/broker';
 import { type IdTransfer, StoreLocked } from '@tidemark/dedupe';
 import { Fault } from '@tidemark/kernel';
-import type { LifetimeParts, MoveEnd } from '@tidemark/lifetime';
+import type { LifetimeOptions, MoveEnd } from '@tidemark/lifetime';
 import { queuePlace } from '@tidemark/service-kit/settings';
 import { openArchive } from '@tidemark/stores/archive';
 import { openBroker } from '@tidemark/stores/broker';
@@ -12,7 +12,7 @@ import { openOpLog, writerConfig } from '@tidemark/stores/op-log';
 import { type CommandSettings, relayPostgres, storePlace } from '@tidemark/stores/settings';
 import { openViews } from '@tidemark/stores/views';
 import type { Views } from '@tidemark/views';
-import { NO_METRICS, PARTS } from '../../wiring.ts';
+import { NO_METRICS, STORE_OPTIONS } from '../../wiring.ts';
 import type { MovablePart } from './plan.ts';
 
 /** A scan of the ids takes longer than ingest may wait for one of them. */
@@ -73,33 +73,36 @@ export class Site {
     const { settings } = this;
     const cuts = Boolean(process.env.RELAY_RETENTION_FILE || settings.TIDEMARK_ARCHIVE);
     const config = { ...writerConfig(settings, cuts), moves: true };
-    return { name: this.place('log'), ...(await this.#once('log', () => openOpLog(config, PARTS, () => NO_METRICS))) };
+    return {
+      name: this.place('log'),
+      ...(await this.#once('log', () => openOpLog(config, STORE_OPTIONS, () => NO_METRICS))),
+    };
   }
 
   /** The log with its archive. */
-  async lifetimeParts(): Promise<LifetimeParts> {
+  async lifetimeParts(): Promise<LifetimeOptions> {
     const { opStore: database, lifetime } = await this.log();
     return {
-      ...PARTS,
+      ...STORE_OPTIONS,
       database,
       lifetime,
-      archive: await this.#once('archive', () => openArchive(this.settings, PARTS)),
+      archive: await this.#once('archive', () => openArchive(this.settings, STORE_OPTIONS)),
     };
   }
 
   views(): Promise<Views> {
-    return this.#once('views', () => openViews(this.settings, { keepsIndexes: true }, PARTS));
+    return this.#once('views', () => openViews(this.settings, { keepsIndexes: true }, STORE_OPTIONS));
   }
 
   broker(): Promise<Broker> {
     const use = { service: 'log move', check: 'broker', postgres: relayPostgres(this.settings) };
-    return this.#once('broker', () => openBroker(this.settings, use, PARTS));
+    return this.#once('broker', () => openBroker(this.settings, use, STORE_OPTIONS));
   }
 
   async ids(): Promise<IdTransfer> {
     const settings = { ...this.settings, INGEST_DEDUPE_TIMEOUT_MS: DEDUPE_TIMEOUT_MS };
     const use = { pool: undefined, tableMetrics: () => NO_ID_METRICS, sweepMetrics: () => NO_ID_METRICS };
-    const opened = this.#once('ids', () => openDeduplicator(settings, use, PARTS));
+    const opened = this.#once('ids', () => openDeduplicator(settings, use, STORE_OPTIONS));
     const { transfer } = await opened.catch((thrown: unknown) => {
       throw thrown instanceof StoreLocked
         ? new Fault('conflict', `${this.file('ids')} is in use: stop the services`)

@@ -11,7 +11,7 @@ import {
 } from '@tidemark/op-store';
 
 /** The dependencies that everything in this package shares. */
-export interface LifetimeParts extends Runtime {
+export interface LifetimeOptions extends Runtime {
   /** The ops in the database, without those that were cut. */
   readonly database: OpStore;
   readonly lifetime: LifetimeStore;
@@ -55,7 +55,7 @@ export function changeLog(
  * it. `decide` is that of `changeLog`, and also gets the lease to store, which is null while another relay holds it.
  */
 export async function leaseWork(
-  { lifetime, clock }: LifetimeParts,
+  { lifetime, clock }: LifetimeOptions,
   name: string,
   leaseMs: number,
   decide: (log: LogLifetime, lease: LogLifetime['worker']) => Partial<LogLifetime> | null,
@@ -85,7 +85,7 @@ export function changeStream(
 
 /** Like OpStore.readAhead, but the page ends at a hole that may still be filled. */
 export async function provedPage(
-  { database, lifetime }: Pick<LifetimeParts, 'database' | 'lifetime'>,
+  { database, lifetime }: Pick<LifetimeOptions, 'database' | 'lifetime'>,
   ...asked: Parameters<OpStore['readAhead']>
 ): Promise<readonly SeenOp[]> {
   const page = await database.readAhead(...asked);

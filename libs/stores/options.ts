@@ -2,7 +2,7 @@ import { type Clock, Fault, type Logger, type Runtime } from '@tidemark/kernel';
 import type { ServiceContext } from '@tidemark/service-kit';
 
 /** What a store gets from the process that opens it. */
-export interface StoreParts extends Runtime {
+export interface StoreOptions extends Runtime {
   readonly log: Logger & { warn(message: string): void };
   /** Receives the warnings about a connection to Postgres instead of `log`. */
   readonly warn?: (message: string) => void;
@@ -17,11 +17,11 @@ export interface StoreParts extends Runtime {
 }
 
 /** A `reach` that tries once, and fails if the store is unavailable. */
-export const withoutWaiting: StoreParts['reach'] = (_check, _setting, connect) => connect();
+export const withoutWaiting: StoreOptions['reach'] = (_check, _setting, connect) => connect();
 
-/** Returns parts whose stores never read from a Postgres standby. */
-export function onPrimary<Parts extends StoreParts>(parts: Parts): Parts {
-  return { ...parts, needsPrimary: () => true };
+/** Returns options whose stores never read from a Postgres standby. */
+export function onPrimary<Options extends StoreOptions>(options: Options): Options {
+  return { ...options, needsPrimary: () => true };
 }
 
 /** Returns a check that accepts the reads of only one Postgres server, until that has served none for `pinMs`. */

@@ -1,5 +1,5 @@
 import { ManualTime } from '@tidemark/kernel/testing';
-import { pinServer } from './parts.ts';
+import { pinServer } from './options.ts';
 
 test('OPS-10: reads of another server are refused until the pinned one has served none for 30 seconds', () => {
   const time = new ManualTime();
