@@ -60,7 +60,10 @@ export async function* changesOf(
     const path = `/v1/streams/${segment(stream)}/changes/${segment(kind)}?${query}`;
     const askedAtMs = clock.monotonic();
     const request = { method: 'GET', path, signal, waitMs: wait * 1000 } as const;
-    const reading = service.call(request, (answer) => ({ ...pageIn(Members.of(answer.body)), ...warningIn(answer) }));
+    const reading = service.call(request, (response) => ({
+      ...pageIn(Members.of(response.body)),
+      ...warningIn(response),
+    }));
     const page: ChangesPage | null = await unlessAborted(reading, signal);
     if (page === null) return;
     if (page.next === since) {

@@ -107,16 +107,16 @@ export class FoldClient {
   ): Promise<FoldedDocument | Late | null> {
     const path = `${documentsPath(stream, kind)}/${segment(id)}`;
     let warning: string | undefined;
-    const found = await this.#read(path, {}, options, [404], (answer) => {
-      const isMissing = answer.status === 404;
-      if (isMissing && !saysMissing(answer, kind, id)) throw refused(answer, this.#service.world.clock, MISROUTED);
-      const members = Members.of(answer.body);
+    const found = await this.#read(path, {}, options, [404], (response) => {
+      const isMissing = response.status === 404;
+      if (isMissing && !saysMissing(response, kind, id)) throw refused(response, this.#service.world.clock, MISROUTED);
+      const members = Members.of(response.body);
       if (members.has('deleted_lamport')) options.onDeleted?.(members.int64('deleted_lamport'));
-      warning = warningIn(answer).warning;
+      warning = warningIn(response).warning;
       if (isMissing) return null;
       // A gateway that decodes the path makes `a` of `/a`.
       if (members.text('id') !== id) throw new Fault('invalid', `it is another document${MISROUTED}`);
-      return { ...documentIn(members, members.int64('folded_through'), stream), ...warningIn(answer) };
+      return { ...documentIn(members, members.int64('folded_through'), stream), ...warningIn(response) };
     });
     if (warning !== undefined) options.onWarning?.(warning);
     return found;
@@ -144,8 +144,8 @@ export class FoldClient {
   #page(stream: string, kind: string, options: ListOptions): Promise<DocumentsPage | Late> {
     const { after, limit } = options;
     const where = options.where && whereText(options.where);
-    return this.#read(documentsPath(stream, kind), { after, limit, where }, options, [], (answer) =>
-      pageIn(answer, stream),
+    return this.#read(documentsPath(stream, kind), { after, limit, where }, options, [], (response) =>
+      pageIn(response, stream),
     );
   }
 
@@ -165,7 +165,11 @@ export class FoldClient {
   ): Promise<(QueryResult & { readonly kind: 'rows' }) | Late> {
     const path = `/v1/streams/${segment(stream)}/totals/${segment(total)}`;
     const parameters = parametersOf(only(options, `${QUERY_OPTIONS} waitSecs`));
-    const read = (answer: HttpResponse) => ({ kind: 'rows' as const, ...resultIn(answer.body), ...warningIn(answer) });
+    const read = (response: HttpResponse) => ({
+      kind: 'rows' as const,
+      ...resultIn(response.body),
+      ...warningIn(response),
+    });
     return this.#read(path, parameters, options, [], read);
   }
 
@@ -204,28 +208,34 @@ export class FoldClient {
     path: string,
     query: Readonly<Record<string, string | number | null | undefined>>,
     options: ReadOptions,
-    answers: readonly number[],
-    read: (answer: HttpResponse) => T,
+    expectedStatuses: readonly number[],
+    read: (response: HttpResponse) => T,
   ): Promise<T | Late> {
     const { minSeq, minOp, waitSecs = WAIT_SECS, signal } = options;
     const waits = minSeq !== undefined || minOp !== undefined;
     const wait = waits ? { min_seq: minSeq, min_op: minOp, wait: waitSecs } : {};
     const search = queryOf({ ...query, ...wait });
     const waitMs = waits ? waitSecs * 1000 : 0;
-    const request = { method: 'GET', path: `${path}?${search}`, answers: [...answers, 504], waitMs, signal } as const;
-    return this.#service.call(request, (answer) => (answer.status === 504 ? this.#late(answer) : read(answer)));
+    const request = {
+      method: 'GET',
+      path: `${path}?${search}`,
+      answers: [...expectedStatuses, 504],
+      waitMs,
+      signal,
+    } as const;
+    return this.#service.call(request, (response) => (response.status === 504 ? this.#late(response) : read(response)));
   }
 
   /**
    * A 504 of the fold-worker contains its watermark. One without comes from a proxy and is retried like other errors.
    */
-  #late(answer: HttpResponse): Late {
+  #late(response: HttpResponse): Late {
     try {
-      const seq = parseInt64(answer.headers.get('tidemark-seq') ?? '');
-      const foldedThrough = Members.of(answer.body).int64('folded_through');
+      const seq = parseInt64(response.headers.get('tidemark-seq') ?? '');
+      const foldedThrough = Members.of(response.body).int64('folded_through');
       return { kind: 'late', foldedThrough, ...(seq !== null && { seq }) };
     } catch {
-      throw refused(answer, this.#service.world.clock);
+      throw refused(response, this.#service.world.clock);
     }
   }
 }
@@ -256,8 +266,8 @@ function whereText(value: unknown): string {
   return `{${members.join()}}`;
 }
 
-function pageIn(answer: HttpResponse, stream: string): DocumentsPage {
-  const members = Members.of(answer.body);
+function pageIn(response: HttpResponse, stream: string): DocumentsPage {
+  const members = Members.of(response.body);
   const foldedThrough = members.int64('folded_through');
   const documents = members.list('documents').map((one) => documentIn(one, foldedThrough, stream));
   const next = members.next();
@@ -267,7 +277,7 @@ function pageIn(answer: HttpResponse, stream: string): DocumentsPage {
     next,
     foldedThrough,
     ...deletionsIn(members),
-    ...warningIn(answer),
+    ...warningIn(response),
   };
 }
 

@@ -77,7 +77,7 @@ export class Post<Outcome> {
     const { service, uplink, request, repeats, read } = this.#options;
     const body = lines.map(({ text }) => text).join('');
     const bytes = lines.reduce((sum, line) => sum + line.bytes, 0);
-    const outcomesIn = (answer: HttpResponse) => resultsIn(answer, lines.length).map(read);
+    const outcomesIn = (response: HttpResponse) => resultsIn(response, lines.length).map(read);
     const send = () => service.attempt({ ...request, body }, outcomesIn, patience.tokenRefused);
     try {
       this.outcomes.push(...(await uplink.carry(bytes, request.signal, send)));

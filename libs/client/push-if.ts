@@ -28,15 +28,15 @@ export async function pushIf(
   checkOps(ops);
   const push = pushRequest(stream, ops.map(textOf).join(), signal);
   const request = { ...push, path: `/v1${push.path}?head=${head}`, answers: [412] };
-  return service.call(request, (answer): PushIfOutcome => {
-    if (answer.status !== 412) return pushedIn(answer, ops.length);
-    const members = Members.of(answer.body);
+  return service.call(request, (response): PushIfOutcome => {
+    if (response.status !== 412) return pushedIn(response, ops.length);
+    const members = Members.of(response.body);
     return { kind: 'head_differs', head: members.int64('head'), floor: members.int64('floor') };
   });
 }
 
-function pushedIn(answer: HttpResponse, ops: number): PushIfOutcome {
-  const { seq, repeated } = storedIn(answer, { ops });
+function pushedIn(response: HttpResponse, ops: number): PushIfOutcome {
+  const { seq, repeated } = storedIn(response, { ops });
   if (seq === null || repeated === null) throw new Fault('invalid', 'Tidemark-Seq or Tidemark-Repeated is missing');
   return { kind: 'pushed', highestSeq: seq, repeated };
 }

@@ -82,8 +82,8 @@ export async function sendAlone(service: Service, attempt: Attempt): Promise<Sto
   const ask = await service.ask(pushRequest(stream, batch.text, signal), batch.tokenRefused);
   // The request follows the signal by itself.
   attempt.leaveRequest = () => {};
-  const answer = await exchange(service.world, ask);
-  return readAs(() => storedIn(answer, batch), answer.status);
+  const response = await exchange(service.world, ask);
+  return readAs(() => storedIn(response, batch), response.status);
 }
 
 /** `ops` has the JSON texts of the ops, separated by commas. */
@@ -98,8 +98,8 @@ export function storedIn({ headers, body }: HttpResponse, batch: Pick<Batch, 'op
   return { seq: parseInt64(headers.get('tidemark-seq') ?? ''), repeated: repeated === null ? null : Number(repeated) };
 }
 
-function checkAppended(answer: Members, { ops }: Pick<Batch, 'ops'>): void {
-  const appended = answer.count('appended');
+function checkAppended(response: Members, { ops }: Pick<Batch, 'ops'>): void {
+  const appended = response.count('appended');
   if (appended !== ops) throw new Fault('invalid', `appended: ${appended} of ${ops}`);
 }
 
@@ -162,18 +162,18 @@ async function readLines(response: Response, take: (line: string) => void): Prom
 }
 
 function endAttempt(attempts: readonly Attempt[], line: string): void {
-  const answer = new Members(readJson(line));
-  const attempt = attempts[answer.count('line') - 1];
+  const response = new Members(readJson(line));
+  const attempt = attempts[response.count('line') - 1];
   if (attempt === undefined) throw new Fault('invalid', 'line: no such push');
-  const status = answer.count('status');
-  if (status !== 200) return attempt.fail(refusalIn(answer, status));
-  checkAppended(answer, attempt.batch);
-  attempt.succeed({ seq: answer.int64('seq'), repeated: answer.count('repeated') });
+  const status = response.count('status');
+  if (status !== 200) return attempt.fail(refusalIn(response, status));
+  checkAppended(response, attempt.batch);
+  attempt.succeed({ seq: response.int64('seq'), repeated: response.count('repeated') });
 }
 
-function refusalIn(answer: Members, status: number): ServiceError {
-  const stated = answer.text('outcome');
+function refusalIn(response: Members, status: number): ServiceError {
+  const stated = response.text('outcome');
   const outcome = OUTCOMES.includes(stated) ? (stated as Outcome) : 'unknown';
-  const retryAfterMs = answer.has('retry_after') ? answer.count('retry_after') * 1000 : undefined;
-  return new ServiceError(`status ${status}: ${answer.text('error')}`, { status, outcome, retryAfterMs });
+  const retryAfterMs = response.has('retry_after') ? response.count('retry_after') * 1000 : undefined;
+  return new ServiceError(`status ${status}: ${response.text('error')}`, { status, outcome, retryAfterMs });
 }

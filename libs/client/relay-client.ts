@@ -134,9 +134,9 @@ export class RelayClient {
   ): Promise<Registration> {
     const body = JSON.stringify({ prefix, replica_uuid: replicaUuid });
     const request = { ...post(`${pathOf(stream)}/register`, body), signal, answers: [404] };
-    return this.#service.call(request, (answer): Registration => {
-      if (answer.status === 404) return { kind: 'no_registry' };
-      const members = Members.of(answer.body);
+    return this.#service.call(request, (response): Registration => {
+      if (response.status === 404) return { kind: 'no_registry' };
+      const members = Members.of(response.body);
       if (members.text('outcome') === 'registered') return { kind: 'registered' };
       return { kind: 'reassigned', newPrefix: members.text('new_prefix') };
     });

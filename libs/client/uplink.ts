@@ -30,9 +30,9 @@ export class Uplink {
   async carry<T>(bytes: number, signal: AbortSignal | undefined, send: () => Promise<T>): Promise<T> {
     const slowAtMs = this.#clock.monotonic() + this.#slowMs;
     try {
-      const answer = await send();
+      const response = await send();
       if (this.#clock.monotonic() < slowAtMs) this.#bytesMax = Math.max(this.#bytesMax, 2 * bytes);
-      return answer;
+      return response;
     } catch (thrown) {
       // The size shrinks to a quarter, because the default limits leave time for only four such attempts.
       if (hasTimedOut(thrown) && !signal?.aborted && this.#clock.monotonic() >= slowAtMs && bytes > BYTES_MIN)

@@ -133,10 +133,10 @@ export async function resolveRepeats(
 ): Promise<readonly Claim[]> {
   const { distinct, isFirst } = firstOccurrences(keys);
   if (distinct.length === 0) return [];
-  const answers = await reserveDistinct(distinct);
-  assert(answers.length === distinct.length, 'a store answers every key that it was asked');
+  const results = await reserveDistinct(distinct);
+  assert(results.length === distinct.length, 'a store answers every key that it was asked');
   let next = 0;
-  return keys.map((key, i) => (isFirst[i] ? answers[next++]! : { status: 'duplicate', key }));
+  return keys.map((key, i) => (isFirst[i] ? results[next++]! : { status: 'duplicate', key }));
 }
 
 function firstOccurrences(keys: readonly DedupeKey[]): { distinct: StoredId[]; isFirst: boolean[] } {

@@ -16,7 +16,7 @@ export class StoreWatch {
   #pingAtMs: number;
   #isPinging = false;
   /** When the first ping since the last response was sent. */
-  #unansweredSinceMs: number | null = null;
+  #silentSinceMs: number | null = null;
 
   /** `ping` rejects if the store does not respond, and must have a timeout. */
   constructor(ping: () => Promise<unknown>, clock: Clock) {
@@ -26,11 +26,11 @@ export class StoreWatch {
   }
 
   get isUnreachable(): boolean {
-    return this.#unansweredSinceMs !== null && this.#clock.monotonic() - this.#unansweredSinceMs >= UNREACHABLE_MS;
+    return this.#silentSinceMs !== null && this.#clock.monotonic() - this.#silentSinceMs >= UNREACHABLE_MS;
   }
 
   noteResponse(): void {
-    this.#unansweredSinceMs = null;
+    this.#silentSinceMs = null;
     this.#pingAtMs = this.#clock.monotonic() + QUIET_MS;
   }
 
@@ -39,12 +39,12 @@ export class StoreWatch {
    * pinged only if it still owes a response.
    */
   check(isNeeded = true): void {
-    if (!isNeeded && this.#unansweredSinceMs === null) return this.noteResponse();
+    if (!isNeeded && this.#silentSinceMs === null) return this.noteResponse();
     const nowMs = this.#clock.monotonic();
     if (this.#isPinging || nowMs < this.#pingAtMs) return;
     this.#isPinging = true;
     this.#pingAtMs = nowMs + RETRY_MS;
-    this.#unansweredSinceMs ??= nowMs;
+    this.#silentSinceMs ??= nowMs;
     void this.#ping()
       .then(() => this.noteResponse())
       .catch(() => {})

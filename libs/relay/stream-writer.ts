@@ -122,9 +122,9 @@ export class StreamWriter {
 
   /** Appends like OpStore.appendIf. Throws the same faults as `append`. */
   appendIf(stream: string, ops: readonly Op[], head: bigint, bytes: number): Promise<ConditionalOutcome> {
-    return new Promise((answer, reject) => {
-      const resolve = (outcomes: readonly AppendOutcome[]): void => answer({ kind: 'appended', outcomes });
-      this.#enqueue(stream, { ops, bytes, condition: { head, refuse: answer }, resolve, reject });
+    return new Promise((settle, reject) => {
+      const resolve = (outcomes: readonly AppendOutcome[]): void => settle({ kind: 'appended', outcomes });
+      this.#enqueue(stream, { ops, bytes, condition: { head, refuse: settle }, resolve, reject });
     });
   }
 
@@ -217,7 +217,7 @@ export class StreamWriter {
       return this.#stored(piece, outcome.outcomes);
     }
     this.#leave(piece.push);
-    if (this.#mayAnswer(piece.push)) refuse(outcome);
+    if (this.#maySettle(piece.push)) refuse(outcome);
   }
 
   async #writeAlone(stream: string, piece: Piece): Promise<void> {
@@ -230,17 +230,17 @@ export class StreamWriter {
     push.round = null;
     if (push.outcomes.length < push.ops.length && !push.isAnswered) return;
     this.#leave(push);
-    if (this.#mayAnswer(push)) push.resolve(push.outcomes);
+    if (this.#maySettle(push)) push.resolve(push.outcomes);
   }
 
   /** The ops that no round has taken are not stored. */
   #failed(push: Push, fault: Fault): void {
     this.#leave(push);
-    if (this.#mayAnswer(push)) push.reject(push.outcomes.length > 0 ? ofTheRest(fault) : fault);
+    if (this.#maySettle(push)) push.reject(push.outcomes.length > 0 ? ofTheRest(fault) : fault);
   }
 
   /** Returns true only once for each push. */
-  #mayAnswer(push: Push): boolean {
+  #maySettle(push: Push): boolean {
     if (push.isAnswered) return false;
     this.#deadlines.remove(push);
     return (push.isAnswered = true);
@@ -268,7 +268,7 @@ export class StreamWriter {
     this.#dropRest(push);
     this.#options.metrics.late();
     const unclear = `the store did not respond within ${secs} s: the push may be stored`;
-    if (this.#mayAnswer(push)) push.reject(new Fault('deadline', unclear, { outcome: 'unknown' }));
+    if (this.#maySettle(push)) push.reject(new Fault('deadline', unclear, { outcome: 'unknown' }));
     if (round.pieces.every((piece) => piece.push.isAnswered)) round.controller?.abort();
   }
 

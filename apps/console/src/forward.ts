@@ -15,7 +15,7 @@ interface Call {
 
 export const CALL_MS_MAX = 15_000;
 /** This is four times the page size of a service, to allow for JSON escapes. */
-const ANSWER_BYTES_MAX = 32 * 1024 * 1024;
+const RESPONSE_BYTES_MAX = 32 * 1024 * 1024;
 
 const QUERY_ROUTE = /^\/v1\/streams\/[^/]+\/totals\//;
 const SLOW_QUERY =
@@ -105,7 +105,7 @@ async function exchange(base: URL, call: Call, signal: AbortSignal): Promise<Htt
   let bytes = 0;
   for await (const chunk of response as AsyncIterable<Buffer>) {
     bytes += chunk.length;
-    if (bytes > ANSWER_BYTES_MAX) return refusal(502, 'the response exceeds 32 MiB: call the service directly');
+    if (bytes > RESPONSE_BYTES_MAX) return refusal(502, 'the response exceeds 32 MiB: call the service directly');
     chunks.push(chunk);
   }
   // No other header is passed on: WWW-Authenticate would open the browser's own dialog.

@@ -31,10 +31,10 @@ export async function serveConsole(settings: ConsoleSettings, files: Files, leav
     if (request.url === '/readyz' && leaving.aborted) return refusal(503, 'the console is stopping');
     if (request.url === '/livez' || request.url === '/readyz') return json('{"status":"ok"}');
     if (open.size >= REQUESTS_MAX) return refusal(503, `the console has ${REQUESTS_MAX} open requests: try again`);
-    const answering = answerTo(request, body, settings, files);
-    open.add(answering);
-    const answer = await answering.finally(() => open.delete(answering));
-    return { ...answer, headers: { ...answer.headers, ...HEADERS } };
+    const responding = respondTo(request, body, settings, files);
+    open.add(responding);
+    const response = await responding.finally(() => open.delete(responding));
+    return { ...response, headers: { ...response.headers, ...HEADERS } };
   };
   const listener = await listenPlainly(settings.CONSOLE_ADDR, serve, BODY_BYTES_MAX);
   const close = async () => {
@@ -46,7 +46,7 @@ export async function serveConsole(settings: ConsoleSettings, files: Files, leav
   return { url: listener.url, close };
 }
 
-async function answerTo(
+async function respondTo(
   request: IncomingMessage,
   body: Buffer | null,
   settings: ConsoleSettings,

@@ -78,8 +78,8 @@ export class JetStreamConsumer implements QueueConsumer {
   }
 
   async nak(deliveries: readonly Delivery[], delayMs: number): Promise<void> {
-    const answer = delayMs > 0 ? `-NAK {"delay": ${Math.ceil(delayMs * NS_PER_MS)}}` : '-NAK';
-    await Promise.all(this.#own(deliveries).map((delivery) => this.#settle(delivery, answer)));
+    const verdict = delayMs > 0 ? `-NAK {"delay": ${Math.ceil(delayMs * NS_PER_MS)}}` : '-NAK';
+    await Promise.all(this.#own(deliveries).map((delivery) => this.#settle(delivery, verdict)));
   }
 
   async deadLetter(delivery: Delivery, reason: string): Promise<void> {
@@ -177,11 +177,11 @@ export class JetStreamConsumer implements QueueConsumer {
   }
 
   /** Safe to repeat: a second answer for a delivery has no effect. */
-  async #settle(delivery: Delivery, answer: string, check?: () => Promise<void> | undefined): Promise<void> {
+  async #settle(delivery: Delivery, verdict: string, check?: () => Promise<void> | undefined): Promise<void> {
     const { link, timeoutMs, patienceMs } = this.#session;
     link.checkOpen();
     const subject = ackSubjectOf(delivery);
-    const send = () => link.connection.request(subject, answer, { timeout: timeoutMs });
+    const send = () => link.connection.request(subject, verdict, { timeout: timeoutMs });
     await link.retry(() => check?.()?.then(send) ?? send(), patienceMs).catch(throwFault);
   }
 

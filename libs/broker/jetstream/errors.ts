@@ -77,7 +77,7 @@ const WRONG_ACCESS = new Set<string>([
   ErrorCode.InvalidOption,
 ]);
 
-const UNANSWERED = new Set<string>([
+const NO_RESPONSE_ERRORS = new Set<string>([
   ErrorCode.Timeout,
   ErrorCode.NoResponders,
   ErrorCode.Disconnect,
@@ -126,7 +126,7 @@ export function outcomeOf(thrown: unknown, sends: number): PublishOutcome {
 export function isTransient(thrown: unknown): boolean {
   if ([NoResponse, ConnectionLost, IdNotSettled].some((one) => thrown instanceof one)) return true;
   if (!(thrown instanceof NatsError)) return false;
-  return thrown.api_error ? isTransientRefusal(thrown.api_error) : UNANSWERED.has(thrown.code);
+  return thrown.api_error ? isTransientRefusal(thrown.api_error) : NO_RESPONSE_ERRORS.has(thrown.code);
 }
 
 /**

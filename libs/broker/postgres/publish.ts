@@ -91,7 +91,7 @@ export class Publisher {
         if (fault.code !== 'unavailable') throw fault;
         if (fault.outcome === 'unknown') left = withoutKeyless(left, fault);
         const waitMs = backoffMs(failures++, BACKOFF, random);
-        if (this.tail.leftMs <= waitMs) return answer(left, { kind: 'unavailable', detail: fault.message });
+        if (this.tail.leftMs <= waitMs) return resolveAll(left, { kind: 'unavailable', detail: fault.message });
         await sleeper.sleep(waitMs);
       }
     }
@@ -104,10 +104,10 @@ export class Publisher {
     const appended = await this.tail.append(fresh, WRITE);
     if (appended.kind === 'stored') {
       fresh.forEach(({ resolve }, i) => resolve({ kind: 'stored', seq: appended.seq + BigInt(i) }));
-      return this.#answerRepeats(without(batch, fresh), beganUs);
+      return this.#resolveRepeats(without(batch, fresh), beganUs);
     }
     if (appended.kind !== 'not_stored') return batch;
-    if (fresh.length === 0) return this.#answerRepeats(batch, beganUs);
+    if (fresh.length === 0) return this.#resolveRepeats(batch, beganUs);
     const { refused, detail } = await this.tail.withoutRoom(fresh, appended.newestBytes);
     refuse(refused, 'full', detail);
     return without(batch, refused);
@@ -122,7 +122,7 @@ export class Publisher {
     });
   }
 
-  #answerRepeats(repeats: readonly Waiting[], nowUs: bigint): readonly Waiting[] {
+  #resolveRepeats(repeats: readonly Waiting[], nowUs: bigint): readonly Waiting[] {
     return repeats.filter((one) => {
       const seq = this.tail.firstCopyOf(one, nowUs);
       if (seq !== undefined) one.resolve({ kind: 'duplicate', seq });
@@ -131,9 +131,9 @@ export class Publisher {
   }
 }
 
-function without(batch: readonly Waiting[], answered: readonly Waiting[]): Waiting[] {
-  const isAnswered = new Set(answered);
-  return batch.filter((one) => !isAnswered.has(one));
+function without(batch: readonly Waiting[], resolved: readonly Waiting[]): Waiting[] {
+  const isResolved = new Set(resolved);
+  return batch.filter((one) => !isResolved.has(one));
 }
 
 /**
@@ -142,7 +142,7 @@ function without(batch: readonly Waiting[], answered: readonly Waiting[]): Waiti
  */
 function withoutKeyless(waiting: readonly Waiting[], { message: detail }: Fault): Waiting[] {
   for (const one of waiting) one.mayBeStored = true;
-  answer(
+  resolveAll(
     waiting.filter(({ key }) => key === null),
     { kind: 'unavailable', detail },
   );
@@ -154,6 +154,6 @@ function refuse(waiting: readonly Waiting[], kind: 'full' | 'sealed', detail: st
   for (const { mayBeStored, resolve } of waiting) resolve({ kind: mayBeStored ? 'unavailable' : kind, detail });
 }
 
-function answer(waiting: readonly Waiting[], outcome: PublishOutcome): void {
+function resolveAll(waiting: readonly Waiting[], outcome: PublishOutcome): void {
   for (const { resolve } of waiting) resolve(outcome);
 }

@@ -196,8 +196,8 @@ export class QueueTail {
       statements = isStaged ? staged : [lock, ...statements];
     }
     const options = { ...write.options, answerMsMax: this.leftMs };
-    const answers = await this.#options.connection.write<PublishRow>(statements, options);
-    return answers.at(-1) ?? [];
+    const results = await this.#options.connection.write<PublishRow>(statements, options);
+    return results.at(-1) ?? [];
   }
 
   /** The keys that are known do not lead to the newest row, as after a failover that lost some: they are read again. */

@@ -35,20 +35,20 @@ export class ScriptedService {
         },
       },
       random: { bytes: (n) => new Uint8Array(n), fraction: () => 0.5 },
-      fetch: (url, init) => this.#answer(script, String(url), init ?? {}),
+      fetch: (url, init) => this.#respond(script, String(url), init ?? {}),
       timeoutMs: TIMEOUT_MS,
       ...options,
     };
   }
 
-  async #answer(script: Script, url: string, init: RequestInit): Promise<Response> {
+  async #respond(script: Script, url: string, init: RequestInit): Promise<Response> {
     const headers = (init.headers ?? {}) as Record<string, string>;
     const request = { method: init.method ?? 'GET', url, headers, body: (init.body ?? '') as string };
     this.seen.push(request);
     this.lastSignal = init.signal;
-    const answer = script(request, this.seen.length);
-    if (answer instanceof Error) throw answer;
-    if (answer !== null) return answer;
+    const response = script(request, this.seen.length);
+    if (response instanceof Error) throw response;
+    if (response !== null) return response;
     return new Promise((_, reject) => {
       const leave = () => reject(init.signal?.reason);
       if (init.signal?.aborted) leave();

@@ -85,9 +85,9 @@ export class TableCalls {
     const startMs = clock.monotonic();
     const ended = (how: RequestOutcome) => metrics.request(operation, how, clock.monotonic() - startMs);
     try {
-      const answer = await this.#attempts(command);
-      ended(answer.kind === 'done' ? 'ok' : answer.kind);
-      return answer;
+      const response = await this.#attempts(command);
+      ended(response.kind === 'done' ? 'ok' : response.kind);
+      return response;
     } catch (thrown) {
       const fault = mapError(thrown, this.table, outcome);
       ended(fault.code === 'unavailable' ? 'unavailable' : 'error');

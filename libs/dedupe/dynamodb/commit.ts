@@ -69,8 +69,8 @@ async function commitChunk(options: CommitOptions, chunk: readonly Item[], attem
 /** Returns the unprocessed items. */
 async function writeBatch({ calls, metrics }: CommitOptions, items: readonly Item[]): Promise<readonly Item[]> {
   const RequestItems = { [calls.table]: items.map((Item) => ({ PutRequest: { Item } })) };
-  const answer = await calls.send('batch_write_item', new BatchWriteItemCommand({ RequestItems }), 'unknown');
-  const unprocessed = answer.kind === 'done' ? (answer.output.UnprocessedItems?.[calls.table] ?? []) : [];
+  const response = await calls.send('batch_write_item', new BatchWriteItemCommand({ RequestItems }), 'unknown');
+  const unprocessed = response.kind === 'done' ? (response.output.UnprocessedItems?.[calls.table] ?? []) : [];
   if (unprocessed.length > 0) metrics.unprocessed(unprocessed.length);
   return unprocessed.map(({ PutRequest }) => PutRequest!.Item!);
 }

@@ -105,10 +105,10 @@ async function probeTable(calls: TableCalls, log: Pick<Logger, 'info' | 'warn'>)
 async function checkKey(calls: TableCalls): Promise<void> {
   const { table } = calls;
   const command = new DescribeTableCommand({ TableName: table });
-  const answer = await calls.send('describe_table', command, 'not-done').catch((thrown: unknown) => {
+  const response = await calls.send('describe_table', command, 'not-done').catch((thrown: unknown) => {
     throw isDenial(asFault(thrown)) ? denialOf(table, [asFault(thrown)]) : thrown;
   });
-  const described = answer.kind === 'done' ? (answer.output.Table ?? {}) : {};
+  const described = response.kind === 'done' ? (response.output.Table ?? {}) : {};
   const [has, needs] = [keyText(described), keyText(dedupeTableDefinition(table))];
   if (has !== needs)
     throw new Fault('misconfigured', `the dedupe table "${table}" has the key (${has}), and needs (${needs})`);
@@ -120,8 +120,8 @@ async function checkKey(calls: TableCalls): Promise<void> {
 async function checkTtl(calls: TableCalls, log: Pick<Logger, 'info' | 'warn'>): Promise<void> {
   const { table } = calls;
   const command = new DescribeTimeToLiveCommand({ TableName: table });
-  const answer = await calls.send('describe_time_to_live', command, 'not-done');
-  const ttl = answer.kind === 'done' ? answer.output.TimeToLiveDescription : undefined;
+  const response = await calls.send('describe_time_to_live', command, 'not-done');
+  const ttl = response.kind === 'done' ? response.output.TimeToLiveDescription : undefined;
   const isOn = ttl?.TimeToLiveStatus === 'ENABLED' || ttl?.TimeToLiveStatus === 'ENABLING';
   if (isOn && ttl?.AttributeName === TTL_ATTRIBUTE) return;
   log.warn(

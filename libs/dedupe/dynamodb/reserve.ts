@@ -108,13 +108,13 @@ async function putClaim(
     ReturnValuesOnConditionCheckFailure: 'ALL_OLD',
   });
   try {
-    const answer = await calls.send('put_item', command, 'not-done');
-    const inTheWay = answer.kind === 'done' ? undefined : answer.held;
-    const status = answer.kind === 'done' ? 'claimed' : statusOf(inTheWay, token);
-    const answered = { kind: 'answered', held, inTheWay } as const;
-    if (status === 'claimed') return { ...answered, claim: { status, key, token, occurrence } };
-    if (status === 'in_flight') return { ...answered, claim: { status, key } };
-    return { ...answered, claim: duplicateOf(key, occurrenceIn(inTheWay), fingerprintIn(inTheWay)) };
+    const response = await calls.send('put_item', command, 'not-done');
+    const inTheWay = response.kind === 'done' ? undefined : response.held;
+    const status = response.kind === 'done' ? 'claimed' : statusOf(inTheWay, token);
+    const common = { kind: 'answered', held, inTheWay } as const;
+    if (status === 'claimed') return { ...common, claim: { status, key, token, occurrence } };
+    if (status === 'in_flight') return { ...common, claim: { status, key } };
+    return { ...common, claim: duplicateOf(key, occurrenceIn(inTheWay), fingerprintIn(inTheWay)) };
   } catch (thrown) {
     return { kind: 'failed', held, fault: asFault(thrown) };
   }

@@ -24,9 +24,9 @@ async function* list({ calls, clock, sleeper, random }: CommitOptions): AsyncGen
   const rules = { sleeper, random, attemptsMax: ATTEMPTS_MAX, backoff: BACKOFF, isRetryable: isThrottled };
   const pages = paginate(async (from) => {
     const scan = new ScanCommand({ TableName: calls.table, ConsistentRead: true, ExclusiveStartKey: from });
-    const answer = await withRetries(rules, undefined, () => calls.send('scan', scan, 'not-done'));
-    assert(answer.kind === 'done', 'a scan has no condition');
-    return answer.output;
+    const response = await withRetries(rules, undefined, () => calls.send('scan', scan, 'not-done'));
+    assert(response.kind === 'done', 'a scan has no condition');
+    return response.output;
   });
   for await (const { Items = [] } of pages) {
     const live = Items.filter((item) => item['st']?.N === COMMITTED.N && (endMsOf(item) ?? Infinity) > clock.now());

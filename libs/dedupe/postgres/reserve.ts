@@ -38,8 +38,8 @@ type IdStateRow = [
 /** A reserve that takes longer is refused: its request is better repeated than kept waiting. */
 const RESERVE_MS_MAX = 2000;
 /** Somewhat longer than the server may take, whose refusal is certain. */
-const ANSWER_MS_MAX = 3000;
-export const CLAIMING: WriteOptions = { sync: 'never', msMax: RESERVE_MS_MAX, answerMsMax: ANSWER_MS_MAX };
+const RESPONSE_MS_MAX = 3000;
+export const CLAIMING: WriteOptions = { sync: 'never', msMax: RESERVE_MS_MAX, answerMsMax: RESPONSE_MS_MAX };
 /** Others take, release or remove an id between two looks at it that often, then it counts as held. */
 const ROUNDS_MAX = 5;
 
@@ -60,7 +60,7 @@ class Reserve {
   readonly #terms: readonly [leaseMs: number, retentionMs: number];
   /** Every claim that was asked for, whether it was answered or not. */
   readonly #tried: bigint[] = [];
-  readonly #answers: Claim[] = [];
+  readonly #results: Claim[] = [];
 
   constructor(options: IdStoreOptions, { leaseMs, retentionMs }: ReserveTerms) {
     this.#options = options;
@@ -76,16 +76,16 @@ class Reserve {
       await giveBack(this.#options, this.#tried).catch(() => {});
       throw asFault(thrown);
     }
-    for (const { id, place } of open) this.#answers[place] = { status: 'in_flight', key: id.key };
-    return this.#answers;
+    for (const { id, place } of open) this.#results[place] = { status: 'in_flight', key: id.key };
+    return this.#results;
   }
 
   /** Returns the ids that are still open. */
   async #round(asked: Asked[]): Promise<Asked[]> {
     const { reserve, standing } = this.#options.statements();
     const statement = { text: reserve, keepsPlan: true };
-    const { claim, rows: answers } = await this.#take<[number, bigint | null]>(statement, asked);
-    const [taken, occurrence] = answers[0] ?? [0, null];
+    const { claim, rows: results } = await this.#take<[number, bigint | null]>(statement, asked);
+    const [taken, occurrence] = results[0] ?? [0, null];
     const isWhole = taken === asked.length;
     const rows: IdStateRow[] = isWhole
       ? asked.map((_, i) => [i + 1, 'claimed', claim, occurrence])
@@ -98,7 +98,7 @@ class Reserve {
       if (status === 'free') addFreed(freed, one, holder, event);
       else {
         open.delete(one);
-        this.#answer(
+        this.#setResult(
           one,
           status === 'overlong' ? 'in_flight' : status,
           `${claim}.${taken}`,
@@ -112,7 +112,7 @@ class Reserve {
   }
 
   #look(text: string, values: readonly unknown[]): Promise<IdStateRow[]> {
-    return this.#options.connection.read<IdStateRow>({ text, values }, RESERVE_MS_MAX, ANSWER_MS_MAX);
+    return this.#options.connection.read<IdStateRow>({ text, values }, RESERVE_MS_MAX, RESPONSE_MS_MAX);
   }
 
   /** After the database's clock was set back, the claims of a dead process would hold their ids longer by that step. */
@@ -129,12 +129,12 @@ class Reserve {
     const { claim, rows } = await this.#take<[nth: number, occurrence: bigint]>({ text: takeOver }, asked, more);
     return rows.map(([nth, event]) => {
       const one = asked[nth - 1]!;
-      this.#answer(one, 'claimed', `${claim}.${rows.length}`, event);
+      this.#setResult(one, 'claimed', `${claim}.${rows.length}`, event);
       return one;
     });
   }
 
-  #answer(
+  #setResult(
     { id, place }: Asked,
     status: Claim['status'],
     token: string,
@@ -143,8 +143,8 @@ class Reserve {
   ): void {
     const { key } = id;
     const occurrence = Number(event ?? 0n);
-    if (status === 'claimed') this.#answers[place] = { status, key, token, occurrence };
-    else this.#answers[place] = status === 'duplicate' ? duplicateOf(key, occurrence, fingerprint) : { status, key };
+    if (status === 'claimed') this.#results[place] = { status, key, token, occurrence };
+    else this.#results[place] = status === 'duplicate' ? duplicateOf(key, occurrence, fingerprint) : { status, key };
   }
 
   /** Runs a statement that takes keys under a new claim. */

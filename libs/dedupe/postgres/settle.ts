@@ -23,7 +23,7 @@ interface Group {
 }
 
 const COMMIT_MS_MAX = 10_000;
-const ANSWER_MS_MAX = 5000;
+const RESPONSE_MS_MAX = 5000;
 const BACKOFF = { baseMs: 50, ceilingMs: 1000 };
 
 interface Commit {
@@ -80,10 +80,10 @@ async function commitGroups(options: IdStoreOptions, groups: readonly KeptGroup[
       ? { text: keepForever, values: [claim], keepsPlan: true }
       : { text: keep, values: [claim, retentionMs], keepsPlan: true },
   );
-  const kept = whole.length === 0 ? [] : await options.connection.write(statements, { answerMsMax: ANSWER_MS_MAX });
+  const kept = whole.length === 0 ? [] : await options.connection.write(statements, { answerMsMax: RESPONSE_MS_MAX });
   const left = groups.filter((group) => !group.isWhole || kept[whole.indexOf(group)]?.length === 0);
   const each = left.map((group) => keepEach(options, group));
-  if (each.length > 0) await options.connection.write(each, { answerMsMax: ANSWER_MS_MAX });
+  if (each.length > 0) await options.connection.write(each, { answerMsMax: RESPONSE_MS_MAX });
 }
 
 function keepEach(options: IdStoreOptions, { ids, occurrence, retentionMs }: KeptGroup): Statement {

@@ -76,14 +76,14 @@ export function boundedClient<Client>(client: Client, sleeper: Sleeper, random: 
   };
 
   function repeated(command: unknown, abortSignal: AbortSignal, mayArrive?: (may: boolean) => void): Promise<unknown> {
-    let unanswered = 0;
-    const sending = (isSent: boolean): void => mayArrive?.(isSent || unanswered > 0);
+    let lostResponses = 0;
+    const sending = (isSent: boolean): void => mayArrive?.(isSent || lostResponses > 0);
     return withRetries(rules, abortSignal, async () => {
       try {
         return await (client as CommandSender).send(command, { abortSignal, sending });
       } catch (thrown) {
-        const error = withEarlierAttempts(thrown, unanswered);
-        if (responseKindOf(thrown) === 'none') unanswered++;
+        const error = withEarlierAttempts(thrown, lostResponses);
+        if (responseKindOf(thrown) === 'none') lostResponses++;
         else sending(false);
         throw error;
       }

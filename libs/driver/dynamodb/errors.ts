@@ -124,8 +124,8 @@ export function meaningOf(thrown: unknown): Meaning | null {
   if ($fault === 'server' || (status !== undefined && status >= 500)) return SERVER_ERROR;
   if (status !== undefined && status >= 400) return BAD_REQUEST;
   // Socket errors have a code; an answer that cannot be parsed has metadata only.
-  const isNoAnswer = $metadata !== undefined || typeof code === 'string' || /Abort|Timeout/.test(nameOf(thrown));
-  return isNoAnswer ? NO_RESPONSE : null;
+  const hasNoResponse = $metadata !== undefined || typeof code === 'string' || /Abort|Timeout/.test(nameOf(thrown));
+  return hasNoResponse ? NO_RESPONSE : null;
 }
 
 /** The answer to the last attempt of a write. */
@@ -142,8 +142,8 @@ export const CLOCK_SKEW: ReadonlySet<string> = new Set([
 
 /** Whether the same call may succeed in a moment. */
 export function isRetryable(thrown: unknown): boolean {
-  const { code, answer } = meaningOf(thrown) ?? {};
-  return (code === 'unavailable' && answer !== 'refused') || CLOCK_SKEW.has(nameOf(thrown));
+  const { code, answer: responseKind } = meaningOf(thrown) ?? {};
+  return (code === 'unavailable' && responseKind !== 'refused') || CLOCK_SKEW.has(nameOf(thrown));
 }
 
 /**
@@ -176,9 +176,9 @@ interface SdkError {
 }
 
 /** The error, with a note of how many attempts before it got no answer. */
-export function withEarlierAttempts(thrown: unknown, unanswered: number): unknown {
-  if (unanswered > 0 && thrown instanceof Error)
-    Object.assign(thrown, { $metadata: { ...(thrown as SdkError).$metadata, attempts: unanswered + 1 } });
+export function withEarlierAttempts(thrown: unknown, lostResponses: number): unknown {
+  if (lostResponses > 0 && thrown instanceof Error)
+    Object.assign(thrown, { $metadata: { ...(thrown as SdkError).$metadata, attempts: lostResponses + 1 } });
   return thrown;
 }
 

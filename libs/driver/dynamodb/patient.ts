@@ -34,7 +34,7 @@ export function patientClient(client: DynamoClient, waits: Waits, attemptsMax = 
   const patient: DynamoClient = {
     async send(command, options) {
       if (options?.mayArrive) return client.send(command, options);
-      for (let attempt = 0, fruitless = 0, unanswered = 0, seen = served; ; attempt++) {
+      for (let attempt = 0, fruitless = 0, lostResponses = 0, seen = served; ; attempt++) {
         try {
           const output = await client.send(command, options);
           served++;
@@ -42,11 +42,11 @@ export function patientClient(client: DynamoClient, waits: Waits, attemptsMax = 
         } catch (thrown) {
           const busy = asBusy(thrown);
           if (busy === null && responseKindOf(thrown) === 'refused') served++;
-          if (busy === null) throw withEarlierAttempts(thrown, unanswered);
-          if (!isCertain(thrown)) unanswered++;
+          if (busy === null) throw withEarlierAttempts(thrown, lostResponses);
+          if (!isCertain(thrown)) lostResponses++;
           fruitless = served === seen ? fruitless + 1 : 0;
           seen = served;
-          if (fruitless >= attemptsMax || options?.abortSignal?.aborted) throw withEarlierAttempts(busy, unanswered);
+          if (fruitless >= attemptsMax || options?.abortSignal?.aborted) throw withEarlierAttempts(busy, lostResponses);
         }
         await waits.sleeper.sleep(backoffMs(attempt, BACKOFF, waits.random), options?.abortSignal);
       }

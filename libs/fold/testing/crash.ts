@@ -31,10 +31,10 @@ export function crashing<Port extends object>(port: Port, crash: Crash, seen: ()
         if (!crash.over) crash.calls++;
         const call = crash.calls;
         if (crash.strikes(call, 'before')) throw new Error('the process ended');
-        const answer: unknown = await Reflect.apply(member, target, args);
+        const result: unknown = await Reflect.apply(member, target, args);
         await seen();
         if (crash.strikes(call, 'after')) throw new Error('the process ended');
-        return answer;
+        return result;
       };
     },
   });

@@ -34,7 +34,7 @@ const readingCases: readonly LifetimeCase[] = [
       ]);
       await rig.push(20);
       for (const seq of [3n, 6n, 7n]) await rig.damage.removeOp('s', seq);
-      const answers = async () => {
+      const readEverything = async () => {
         const all: unknown[] = [
           await log.describe('s'),
           await log.floor('s'),
@@ -51,10 +51,10 @@ const readingCases: readonly LifetimeCase[] = [
         }
         return all;
       };
-      const before = await answers();
+      const before = await readEverything();
       await rig.retain(ARCHIVE);
       expect((await rig.parts.database.read('s', 0n, 1)).next).toBe(16n);
-      expect(await answers()).toEqual(before);
+      expect(await readEverything()).toEqual(before);
       for (const after of [0n, 1n, 6n]) {
         const { ops, next } = await log.read('s', after, 3);
         expect(await log.readEncoded?.('s', after, 3, 9999)).toEqual({

@@ -129,7 +129,7 @@ class Append {
   readonly #signal: AbortSignal | undefined;
   /** The waiting ops in the given order, with each op id once. */
   #waiting: Pending[] = [];
-  readonly #answers = new Map<string, AppendOutcome>();
+  readonly #results = new Map<string, AppendOutcome>();
   /** Lost rounds in a row. */
   #lost = 0;
   /** The number of those rounds that another writer won. */
@@ -161,7 +161,7 @@ class Append {
       if (this.#end.isRepeated) await this.#lookAhead(1);
       while (this.#waiting.length > 0) await this.#round();
     } catch (thrown) {
-      throw endOfAppend(thrown, this.#mayBeStored(), this.#answers.size > 0);
+      throw endOfAppend(thrown, this.#mayBeStored(), this.#results.size > 0);
     }
     return this.#outcomes(ops);
   }
@@ -217,10 +217,10 @@ class Append {
     if (position.head !== head) return false;
     const round = planRound(this.#waiting, position, this.#waiting.length);
     if (round.ops.length < this.#waiting.length) throw noSeqLeft(this.#stream, round.base);
-    const answer = await this.#play(round);
+    const response = await this.#play(round);
     // A cancellation need not name all claims, so it cannot tell whether all ops are known.
-    if (answer.kind === 'claimed') return false;
-    await this.#settle(round, answer);
+    if (response.kind === 'claimed') return false;
+    await this.#settle(round, response);
     return true;
   }
 
@@ -230,9 +230,9 @@ class Append {
 
   #outcomes(ops: readonly Op[]): AppendOutcome[] {
     return ops.map(({ opId }) => {
-      const outcome = this.#answers.get(opId) as AppendOutcome;
+      const outcome = this.#results.get(opId) as AppendOutcome;
       // A repeated id within the call finds the op stored.
-      this.#answers.set(opId, { kind: 'existing', seq: outcome.seq });
+      this.#results.set(opId, { kind: 'existing', seq: outcome.seq });
       return outcome;
     });
   }
@@ -254,11 +254,11 @@ class Append {
   async #play(round: Round<Pending>): Promise<RoundResponse> {
     const { clock, metrics } = this.#options;
     const sentAtMs = clock.monotonic();
-    const answer = await this.#send(round);
-    if (answer.kind === 'stored') this.#end.pauses.stored(sentAtMs, clock.monotonic());
-    if (!answer.isCertain) for (const op of round.ops) op.mayBeStored = true;
-    metrics.round(answer.kind, round.ops.length);
-    return answer;
+    const response = await this.#send(round);
+    if (response.kind === 'stored') this.#end.pauses.stored(sentAtMs, clock.monotonic());
+    if (!response.isCertain) for (const op of round.ops) op.mayBeStored = true;
+    metrics.round(response.kind, round.ops.length);
+    return response;
   }
 
   /**
@@ -307,16 +307,16 @@ class Append {
     }
   }
 
-  async #settle(round: Round<Pending>, answer: RoundResponse): Promise<void> {
+  async #settle(round: Round<Pending>, response: RoundResponse): Promise<void> {
     const end = this.#end;
-    switch (answer.kind) {
+    switch (response.kind) {
       case 'stored':
         return this.#settleStored(round);
       case 'claimed':
-        if (answer.counter !== null) end.moved(answer.counter);
-        return this.#settleClaimed(round, answer.claims);
+        if (response.counter !== null) end.moved(response.counter);
+        return this.#settleClaimed(round, response.claims);
       case 'lost':
-        end.moved(answer.counter);
+        end.moved(response.counter);
         this.#lostToOthers++;
         return this.#lose();
       case 'taken':
@@ -338,9 +338,9 @@ class Append {
         end.forget();
         return this.#lose(THROTTLED);
       case 'refused':
-        throw refusedRound(this.#stream, answer.reasons);
+        throw refusedRound(this.#stream, response.reasons);
       default:
-        return unreachable(answer);
+        return unreachable(response);
     }
   }
 
@@ -349,10 +349,10 @@ class Append {
       const seq = round.base + BigInt(i) + 1n;
       if (one.mayBeStored && !one.isClaimed)
         this.#warn({ op: one.op.opId, seq }, 'an op without a claim may be stored twice');
-      this.#answer(one, { kind: 'stored', seq });
+      this.#setResult(one, { kind: 'stored', seq });
     });
     this.#end.stored(round);
-    this.#answered();
+    this.#noteProgress();
   }
 
   async #settleClaimed({ ops }: Round<Pending>, claims: readonly FailedClaim[]): Promise<void> {
@@ -395,9 +395,9 @@ class Append {
       if (finding.kind === 'void') return void (waiting.voidSeq = finding.seq);
       if (finding.kind !== 'stored') return this.#goUnclaimed(waiting, finding);
       stored++;
-      this.#answer(waiting, { kind: 'existing', seq: finding.seq });
+      this.#setResult(waiting, { kind: 'existing', seq: finding.seq });
     });
-    if (found > 0) this.#answered();
+    if (found > 0) this.#noteProgress();
     return { stored, found };
   }
 
@@ -427,13 +427,13 @@ class Append {
     if (++this.#fruitless > roundsMax) throw this.#contended(`stored nothing in ${this.#fruitless} rounds`, roundsMax);
   }
 
-  #answered(): void {
+  #noteProgress(): void {
     this.#lost = this.#lostToOthers = this.#throttled = this.#fruitless = 0;
-    this.#waiting = this.#waiting.filter(({ op }) => !this.#answers.has(op.opId));
+    this.#waiting = this.#waiting.filter(({ op }) => !this.#results.has(op.opId));
   }
 
-  #answer({ op }: Pending, outcome: AppendOutcome): void {
-    this.#answers.set(op.opId, outcome);
+  #setResult({ op }: Pending, outcome: AppendOutcome): void {
+    this.#results.set(op.opId, outcome);
     this.#end.isRepeated = outcome.kind === 'existing';
   }
 

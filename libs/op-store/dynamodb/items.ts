@@ -75,13 +75,13 @@ export class Items {
     for (let at = 0; at < keys.length; at += BATCH_KEYS) {
       const Keys = keys.slice(at, at + BATCH_KEYS);
       const command = new BatchGetItemCommand({ RequestItems: { [this.#table]: { Keys, ConsistentRead: true } } });
-      const answer = await this.#client.send(command).catch((thrown: unknown) => {
+      const response = await this.#client.send(command).catch((thrown: unknown) => {
         if (nameOf(thrown) === 'AccessDeniedException') return null;
         throw mapError(thrown, this.#table);
       });
-      const left = answer === null ? Keys : (answer.UnprocessedKeys?.[this.#table]?.Keys ?? []);
+      const left = response === null ? Keys : (response.UnprocessedKeys?.[this.#table]?.Keys ?? []);
       const singles = await mapConcurrent(left, CALLS_MAX, (key) => this.get(key));
-      items.push(...(answer?.Responses?.[this.#table] ?? []), ...singles.filter((item) => item !== undefined));
+      items.push(...(response?.Responses?.[this.#table] ?? []), ...singles.filter((item) => item !== undefined));
     }
     return items;
   }

@@ -63,8 +63,8 @@ export class OpsTable {
     if (through <= after) return { items: [], isLast: true };
     const values = { ':a': { N: String(after + 1n) }, ':b': { N: String(through) } };
     const rest = { ScanIndexForward: false, Limit: limit, ProjectionExpression: 'stream_id, seq, op_id' };
-    const answer = await this.#query(stream, 'seq BETWEEN :a AND :b', values, rest);
-    return { items: answer.Items ?? [], isLast: answer.LastEvaluatedKey === undefined };
+    const response = await this.#query(stream, 'seq BETWEEN :a AND :b', values, rest);
+    return { items: response.Items ?? [], isLast: response.LastEvaluatedKey === undefined };
   }
 
   /** The claim with that key. It may belong to another op id. */
@@ -89,21 +89,21 @@ export class OpsTable {
   ): Promise<Map<bigint, OpIdClaim | null> | 'denied'> {
     const Keys = Array.from(claimSeqs, (seq) => itemKey(stream, seq));
     const command = new BatchGetItemCommand({ RequestItems: { [this.name]: { Keys, ConsistentRead: true } } });
-    const answer = await this.client
+    const response = await this.client
       .send(command, options)
       .catch((thrown: unknown) => (nameOf(thrown) === 'AccessDeniedException' ? null : this.#failed(thrown)));
-    if (answer === null) return 'denied';
+    if (response === null) return 'denied';
     const claims = new Map<bigint, OpIdClaim | null>(Array.from(claimSeqs, (seq) => [seq, null]));
-    for (const item of answer.Responses?.[this.name] ?? []) claims.set(toSeq(item), toClaim(item));
-    for (const key of answer.UnprocessedKeys?.[this.name]?.Keys ?? []) claims.delete(toSeq(key));
+    for (const item of response.Responses?.[this.name] ?? []) claims.set(toSeq(item), toClaim(item));
+    for (const key of response.UnprocessedKeys?.[this.name]?.Keys ?? []) claims.delete(toSeq(key));
     return claims;
   }
 
   /** Ops above `after`, ascending; at most `limit`, and at most 1 MB of them. */
   async opsAbove(stream: string, after: bigint, limit: number): Promise<QueriedPage> {
     const values = { ':a': { N: String(after) } };
-    const answer = await this.#query(stream, 'seq > :a', values, { Limit: limit });
-    return { items: answer.Items ?? [], isLast: answer.LastEvaluatedKey === undefined };
+    const response = await this.#query(stream, 'seq > :a', values, { Limit: limit });
+    return { items: response.Items ?? [], isLast: response.LastEvaluatedKey === undefined };
   }
 
   /** Seqs of ops above `after`, ascending, at most `limit`. */
@@ -123,8 +123,8 @@ export class OpsTable {
   ): Promise<QueriedPage> {
     const values = { ':a': { N: String(from) }, ':b': { N: String(to) } };
     const projection = { ProjectionExpression: ['stream_id', 'seq', ...more].join(', ') };
-    const answer = await this.#query(stream, 'seq BETWEEN :a AND :b', values, projection, options);
-    return { items: answer.Items ?? [], isLast: answer.LastEvaluatedKey === undefined };
+    const response = await this.#query(stream, 'seq BETWEEN :a AND :b', values, projection, options);
+    return { items: response.Items ?? [], isLast: response.LastEvaluatedKey === undefined };
   }
 
   /** How many ops there are up to that seq. */

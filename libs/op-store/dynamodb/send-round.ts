@@ -45,9 +45,9 @@ export async function transact(
     if (nameOf(thrown) === 'TransactionCanceledException') {
       return { ...settleRound(round, cancellationReasons(thrown)), isCertain: isCertain(thrown) };
     }
-    const answer = responseKindOf(thrown);
-    if (answer === 'throttled') return { kind: 'throttled', isCertain: isCertain(thrown) };
-    if (answer === 'none') return { kind: 'unanswered', isCertain: false };
+    const responseKind = responseKindOf(thrown);
+    if (responseKind === 'throttled') return { kind: 'throttled', isCertain: isCertain(thrown) };
+    if (responseKind === 'none') return { kind: 'unanswered', isCertain: false };
     throw mapWriteError(thrown, table.name);
   }
 }

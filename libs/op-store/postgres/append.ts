@@ -132,10 +132,10 @@ export async function appendIf(
   const isStaged = isLarge(values);
   const text = store(isStaged ? staged : parameter, hasLifetime, true);
   const lock = streamLock(1, stream);
-  const answers = await connection.write<[nth: bigint, seq: bigint]>(
+  const results = await connection.write<[nth: bigint, seq: bigint]>(
     isStaged ? [stage(values), lock, { text, values: [] }] : [lock, { text, values }],
   );
-  const seqs = new Map(answers.at(-1));
+  const seqs = new Map(results.at(-1));
   const ids = [...distinct.keys()];
   const known = ids.map((_, at) => seqs.has(BigInt(at + 1)));
   const failed = failedCondition(known, seqs.get(-1n) as bigint, head);
@@ -145,8 +145,8 @@ export async function appendIf(
 /** Null if nothing was written, and a statement for any number of ops finds out why. */
 async function appendOne(connection: PostgresConnection, stream: string, storing: Statement): Promise<bigint | null> {
   if (isLarge(storing.values)) return null;
-  const [, answer] = await connection.write<[bigint]>([streamLock(1, stream), { ...storing, keepsPlan: true }]);
-  return answer?.[0]?.[0] ?? null;
+  const [, rows] = await connection.write<[bigint]>([streamLock(1, stream), { ...storing, keepsPlan: true }]);
+  return rows?.[0]?.[0] ?? null;
 }
 
 /** Returns the statement that stores one new op. Run it under the stream's lock. */
@@ -164,10 +164,10 @@ async function appendAll(
   const storing = storeStatement(stream, [...distinct.values()]);
   const { values } = storing;
   const lock = streamLock(1, stream);
-  const answers = await connection.write<[nth: bigint, seq: bigint]>(
+  const results = await connection.write<[nth: bigint, seq: bigint]>(
     isLarge(values) || text !== STAGED ? [stage(values), lock, { text, values: [] }] : [lock, storing],
   );
-  const [[, head], ...known] = answers.at(-1) as [[bigint, bigint], ...[bigint, bigint][]];
+  const [[, head], ...known] = results.at(-1) as [[bigint, bigint], ...[bigint, bigint][]];
   return outcomes(ops, [...distinct.keys()], head, new Map(known));
 }
 

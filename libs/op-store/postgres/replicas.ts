@@ -34,8 +34,8 @@ export function postgresPrefixRegistry(
       for (const prefixes of groupsOf(prefixesFor(prefix, replicaUuid, candidatesMax))) {
         const claim = { text: CLAIM, values: [stream, replicaUuid, prefixes] };
         // Claims are never released, so what was taken stays taken, and each try may be a transaction of its own.
-        const answers = await connection.write<[string]>([streamLock(2, stream), claim, owned]);
-        const claimed = answers[2]?.[0];
+        const results = await connection.write<[string]>([streamLock(2, stream), claim, owned]);
+        const claimed = results[2]?.[0];
         if (claimed !== undefined) return registration(prefix, claimed[0]);
       }
       throw prefixesExhausted(candidatesMax);

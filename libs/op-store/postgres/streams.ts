@@ -110,6 +110,6 @@ const ERASE_MS_MAX = 3_600_000;
 
 export async function erase(connection: PostgresConnection, stream: string, nowSecs: bigint): Promise<bigint> {
   const statements = [streamLock(1, stream), { text: ERASE, values: [stream, nowSecs] }];
-  const [, answer] = await connection.write<[bigint]>(statements, { msMax: ERASE_MS_MAX });
-  return answer?.[0]?.[0] as bigint;
+  const [, rows] = await connection.write<[bigint]>(statements, { msMax: ERASE_MS_MAX });
+  return rows?.[0]?.[0] as bigint;
 }

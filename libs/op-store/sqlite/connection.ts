@@ -97,9 +97,9 @@ export class SqliteConnection {
 
   /** The write is on disk when this resolves, together with other writes that waited. */
   async write<C extends WriteCommand>(command: C, weight = ONE_ROW): Promise<ResultOf[C['kind']]> {
-    const answer = await this.#writes.run(command, weight);
+    const result = await this.#writes.run(command, weight);
     if (command.kind === 'append' && this.#closing === undefined) await this.#checkpoints.after(weight.rows);
-    return answer;
+    return result;
   }
 
   /** Like emptyWriteAheadLog. A checkpoint of this process would be taken for another program, so it ends first. */
@@ -145,7 +145,7 @@ export interface LogWriteBatcherOptions {
 interface Waiting {
   readonly command: WriteCommand;
   readonly weight: Weight;
-  readonly resolve: (answer: CommandResult) => void;
+  readonly resolve: (result: CommandResult) => void;
   readonly reject: (failure: unknown) => void;
 }
 
@@ -169,7 +169,7 @@ export class LogWriteBatcher {
   #isInTurn = false;
   /** The writer takes no more until it has answered something. */
   #isFull = false;
-  #isAllAnswered = true;
+  #isIdle = true;
   #isClosed = false;
   #onClosed: (() => void) | undefined;
 
@@ -185,7 +185,7 @@ export class LogWriteBatcher {
   run<C extends WriteCommand>(command: C, weight: Weight): Promise<ResultOf[C['kind']]> {
     if (this.#isClosed) return Promise.reject(new Fault('unavailable', `${this.#options.file} is closed`));
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ command, weight, resolve: resolve as (answer: CommandResult) => void, reject });
+      this.#waiting.push({ command, weight, resolve: resolve as (result: CommandResult) => void, reject });
       if (!this.#isInTurn) void this.#endTurn();
     });
   }
@@ -209,13 +209,13 @@ export class LogWriteBatcher {
       const batch = {
         commands: calls.map(({ command }) => command),
         weight: sumOf(calls),
-        first: this.#isAllAnswered,
+        first: this.#isIdle,
       };
       this.#isFull = !fitsBeside(this.#sent, batch);
       if (this.#isFull) return;
       this.#waiting.splice(0, calls.length);
       this.#sent.add(batch);
-      this.#isAllAnswered = false;
+      this.#isIdle = false;
       void this.#write(batch, calls);
     }
   }
@@ -230,13 +230,13 @@ export class LogWriteBatcher {
     }
     this.#sent.delete(batch);
     this.#isFull = false;
-    this.#answered();
+    this.#afterResults();
   }
 
-  #answered(): void {
+  #afterResults(): void {
     if (!this.#isInTurn) this.#send();
     if (this.#waiting.length + this.#sent.size > 0) return;
-    this.#isAllAnswered = true;
+    this.#isIdle = true;
     this.#onClosed?.();
   }
 }
@@ -293,8 +293,8 @@ export class ThreadWriter implements Writer {
     // The thread does not get this process's own options, because some, such as --eval, apply only to its entry.
     const options = { name: 'op log writer', workerData: this.#settings, execArgv: [] };
     const thread = new Worker(new URL('./writer-thread.ts', import.meta.url), options);
-    thread.on('message', (answers: readonly CommandBatchResult[]) => {
-      for (const written of answers) this.#sent.shift()?.resolve(written);
+    thread.on('message', (results: readonly CommandBatchResult[]) => {
+      for (const written of results) this.#sent.shift()?.resolve(written);
       if (this.#sent.length === 0) thread.unref();
     });
     thread.once('error', (error) => this.#end(String(error)));

@@ -83,7 +83,7 @@ export async function linesOf(child: Child, onLine: (count: number) => void = ()
 
 /** Acknowledged op ids with their seqs, by stream. */
 export class AcknowledgedOps {
-  readonly #streams = new Map<string, AnsweredOps>();
+  readonly #streams = new Map<string, CheckedOps>();
   #count = 0;
 
   get count(): number {
@@ -91,7 +91,7 @@ export class AcknowledgedOps {
   }
 
   add([stream = '', ...pairs]: readonly string[]): void {
-    const ops = this.#streams.get(stream) ?? new AnsweredOps(stream);
+    const ops = this.#streams.get(stream) ?? new CheckedOps(stream);
     this.#streams.set(stream, ops);
     for (const pair of pairs) {
       const [opId = '', seq = ''] = pair.split('=');
@@ -111,29 +111,29 @@ export class AcknowledgedOps {
   }
 }
 
-class AnsweredOps {
+class CheckedOps {
   readonly seqs = new Map<string, bigint>();
   readonly #stream: string;
   /** Everything up to this seq, and this many acknowledged ops, has been checked. */
   #upTo = 0n;
-  #answered = 0;
+  #checked = 0;
 
   constructor(stream: string) {
     this.#stream = stream;
   }
 
   async verify(opStore: OpStore, all: boolean): Promise<void> {
-    if (all) [this.#upTo, this.#answered] = [0n, 0];
+    if (all) [this.#upTo, this.#checked] = [0n, 0];
     const stored = await this.#read(opStore);
-    const answered = [...this.seqs].slice(this.#answered);
-    expect(answered.filter(([opId, seq]) => stored.get(opId) !== seq)).toEqual([]);
-    const latest = answered.slice(-1000).map(([opId]) => opId);
+    const acknowledged = [...this.seqs].slice(this.#checked);
+    expect(acknowledged.filter(([opId, seq]) => stored.get(opId) !== seq)).toEqual([]);
+    const latest = acknowledged.slice(-1000).map(([opId]) => opId);
     const again = await opStore.append(
       this.#stream,
       latest.map((opId) => anOp({ opId })),
     );
     expect(again).toEqual(latest.map((opId) => ({ kind: 'existing', seq: this.seqs.get(opId) })));
-    this.#answered = this.seqs.size;
+    this.#checked = this.seqs.size;
   }
 
   /** Seqs of the ops that have not been checked, by op id. */
@@ -150,15 +150,16 @@ class AnsweredOps {
 }
 
 /** Starts and kills a writing process this many times, each after a random number of answers. */
-export async function killWriters(store: SharedStore, kills: number, answered: AcknowledgedOps): Promise<void> {
+export async function killWriters(store: SharedStore, kills: number, acknowledged: AcknowledgedOps): Promise<void> {
   const random = new SeededRandom(6);
   for (let kill = 0; kill < kills; kill++) {
     const writer = startNode(store, writeForEver(0), `life-${kill}`);
     const fatal = 1 + Math.floor(random.fraction() * 80);
-    for (const line of await linesOf(writer, (count) => count === fatal && writer.kill('SIGKILL'))) answered.add(line);
-    await answered.verify(store);
+    for (const line of await linesOf(writer, (count) => count === fatal && writer.kill('SIGKILL')))
+      acknowledged.add(line);
+    await acknowledged.verify(store);
   }
-  await answered.verify(store, true);
+  await acknowledged.verify(store, true);
 }
 
 export interface Beside {
@@ -169,7 +170,7 @@ export interface Beside {
 }
 
 /** Writes to the same streams in the background, with pauses and retries, until it is stopped. */
-export function writeBeside(store: SharedStore, answered: AcknowledgedOps, name = 'beside'): Beside {
+export function writeBeside(store: SharedStore, acknowledged: AcknowledgedOps, name = 'beside'): Beside {
   const child = startNode(store, writeForEver(100, true), name);
   let [count, heard] = [0, () => {}];
   child.once('exit', () => heard());
@@ -186,7 +187,7 @@ export function writeBeside(store: SharedStore, answered: AcknowledgedOps, name 
     },
     async stop() {
       child.kill('SIGKILL');
-      for (const line of await lines) answered.add(line);
+      for (const line of await lines) acknowledged.add(line);
     },
   };
 }

@@ -6,11 +6,11 @@ import type { HttpResponse } from '../http/response.ts';
 export class LapsedCredentials extends Fault {}
 
 /** The answer as a 401 that says how to authenticate. `invalid`: the request had credentials. */
-export function challenged(answer: HttpResponse, headers: IncomingHttpHeaders, invalid: boolean): HttpResponse {
+export function challenged(response: HttpResponse, headers: IncomingHttpHeaders, invalid: boolean): HttpResponse {
   const bearer = `Bearer realm="tidemark"${invalid ? ', error="invalid_token"' : ''}`;
   // Offered Basic, a browser would show its own login dialog, and keep the answer from the page until that is closed.
   const challenge = isFromPage(headers) ? bearer : `${bearer}, Basic realm="tidemark", charset="UTF-8"`;
-  return { ...answer, status: 401, headers: { ...answer.headers, 'www-authenticate': challenge } };
+  return { ...response, status: 401, headers: { ...response.headers, 'www-authenticate': challenge } };
 }
 
 /** Whether a page in a browser asks, and not a program or a person in the address bar. */

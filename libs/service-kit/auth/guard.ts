@@ -188,10 +188,10 @@ export function guardOf({
   ): HttpResponse => {
     refusals.inc({ status: '401' });
     if (reason !== null) log.info({ request_id: request.id, reason }, 'credentials refused');
-    const answer = toResponse(
+    const response = toResponse(
       new Fault('denied', reason === null ? 'credentials are required' : 'the credentials are not valid'),
     );
-    return challenged(answer, request.headers, reason !== null);
+    return challenged(response, request.headers, reason !== null);
   };
 
   const deny = (request: FastifyRequest, lack: string): Fault => {

@@ -49,7 +49,7 @@ export class HttpLoad {
   /** The part of the bodies that is unproven. */
   readonly #unproven: ByteBudget;
   readonly #pace: BodyPace;
-  readonly #answers: UnreadResponses;
+  readonly #responses: UnreadResponses;
   readonly #surplus = new WeakSet<Socket>();
   /** Requests with a body whose handler is running, and those of them whose client has left. */
   readonly #handled = new Set<FastifyRequest>();
@@ -62,8 +62,8 @@ export class HttpLoad {
     this.#pace = new BodyPace(bounds, clock, sleeper);
     this.#bodies = new ByteBudget(bounds.bodiesBytesMax);
     this.#unproven = new ByteBudget(bounds.bodiesBytesMax / 2);
-    this.#answers = new UnreadResponses(bounds);
-    const held = () => ({ bodies: this.#bodies.held, answers: this.#answers.bytes });
+    this.#responses = new UnreadResponses(bounds);
+    const held = () => ({ bodies: this.#bodies.held, answers: this.#responses.bytes });
     metrics.gaugesOf(
       'tidemark_http_held_bytes',
       'Bytes of in-flight request `bodies` and of unread responses (`answers`). TIDEMARK_BODIES_BYTES limits each.',
@@ -179,12 +179,12 @@ export class HttpLoad {
    */
   holdAnswer(request: FastifyRequest, reply: FastifyReply, payload: unknown): Fault | null {
     const reader = request.raw.socket ?? {};
-    this.#answers.limitStalling(reader);
+    this.#responses.limitStalling(reader);
     if ((typeof payload !== 'string' && !(payload instanceof Uint8Array)) || payload.length === 0) return null;
     const isGivenUp = isRead(request.raw) && reply.statusCode < 300 && !isProbe(request);
     const bytes = Buffer.byteLength(payload);
-    if (isGivenUp && !this.#answers.hasRoom(payload, bytes)) return this.#refusal('answers');
-    this.traffic.whenEnded(request.raw, reply.raw, this.#answers.hold(reader, payload, bytes));
+    if (isGivenUp && !this.#responses.hasRoom(payload, bytes)) return this.#refusal('answers');
+    this.traffic.whenEnded(request.raw, reply.raw, this.#responses.hold(reader, payload, bytes));
     return null;
   }
 

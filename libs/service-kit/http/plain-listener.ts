@@ -22,12 +22,12 @@ export interface PlainListener {
 const NOT_DONE = { 'tidemark-outcome': 'not-done' };
 
 /**
- * Answers every request with `answer`, after its body has been read; a rejection is a 500. A body above `bodyBytesMax`
+ * Answers every request with `respond`, after its body has been read; a rejection is a 500. A body above `bodyBytesMax`
  * is dropped, and given as null. Malformed requests get the same answers as from the application.
  */
 export async function listenPlainly(
   { host, port }: Address,
-  answer: (request: IncomingMessage, body: Buffer | null) => Promise<HttpResponse>,
+  respond: (request: IncomingMessage, body: Buffer | null) => Promise<HttpResponse>,
   bodyBytesMax = 0,
 ): Promise<PlainListener> {
   const traffic = new Traffic();
@@ -40,7 +40,7 @@ export async function listenPlainly(
         if (bytes <= bodyBytesMax) received.add(chunk);
       });
       request.once('end', () => {
-        answer(request, bytes > bodyBytesMax ? null : received.take()).then(
+        respond(request, bytes > bodyBytesMax ? null : received.take()).then(
           ({ status, body, contentType = 'application/json', headers }) => {
             const type = body === '' ? {} : { 'content-type': contentType };
             response.writeHead(status, { 'x-request-id': randomUUID(), ...type, ...headers }).end(body);

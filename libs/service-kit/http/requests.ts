@@ -25,8 +25,8 @@ export function refuseUnreadable(
   wordFault: (fault: Fault) => HttpResponse,
 ): HttpResponse | undefined {
   const refuse = (code: FaultCode, why: string, status?: number) => {
-    const answer = wordFault(new Fault(code, why));
-    return { ...answer, status: status ?? answer.status, headers: { ...answer.headers, connection: 'close' } };
+    const response = wordFault(new Fault(code, why));
+    return { ...response, status: status ?? response.status, headers: { ...response.headers, connection: 'close' } };
   };
   if (raw.httpVersionMajor !== 1) return refuse('unsupported', 'only HTTP/1.1 and HTTP/1.0 are supported', 505);
   const hosts = hostsOf(raw);
@@ -95,8 +95,8 @@ export class Routes {
     const methods = methodsOf(this.all.filter(({ url }) => patternOf(url).test(path)));
     if (methods.length === 0) return toResponse(new Fault('not_found', 'not found'));
     const allow = methods.join(', ');
-    const answer = toResponse(new Fault('not_found', `method not allowed; use ${allow}`));
-    return { ...answer, status: 405, headers: { ...answer.headers, allow } };
+    const response = toResponse(new Fault('not_found', `method not allowed; use ${allow}`));
+    return { ...response, status: 405, headers: { ...response.headers, allow } };
   }
 }
 

@@ -10,16 +10,16 @@ export interface HttpResponse {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-export function send(reply: FastifyReply, answer: HttpResponse): FastifyReply {
-  reply.code(answer.status);
-  if (answer.headers !== undefined) reply.headers(answer.headers);
-  if (answer.body === '') return reply.send();
+export function send(reply: FastifyReply, response: HttpResponse): FastifyReply {
+  reply.code(response.status);
+  if (response.headers !== undefined) reply.headers(response.headers);
+  if (response.body === '') return reply.send();
   // Sent as a string, the body leaves in one write with the head. Without a serializer Fastify would add a charset to
   // its type.
   return reply
-    .header('content-type', answer.contentType ?? 'application/json')
+    .header('content-type', response.contentType ?? 'application/json')
     .serializer(asItIs)
-    .send(answer.body);
+    .send(response.body);
 }
 
 const asItIs = (body: unknown): string => body as string;

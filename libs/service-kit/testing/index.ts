@@ -41,7 +41,7 @@ export class OpenApiCheck {
   readonly document: Part;
   readonly #ajv = new Ajv2020({ strict: false, formats: FORMATS });
   readonly #operations: readonly Operation[];
-  readonly #answered = new Set<string>();
+  readonly #exercised = new Set<string>();
 
   constructor(document: unknown) {
     this.document = document as Part;
@@ -69,29 +69,29 @@ export class OpenApiCheck {
 
   /** Sends a request, and throws when the document does not describe its answer. Returns the status. */
   async ask(base: string, method: string, place: string, init: RequestInit = {}): Promise<number> {
-    const answer = await fetch(`${base}${place}`, { method, ...init });
+    const response = await fetch(`${base}${place}`, { method, ...init });
     const found = this.#operations.find(
       (one) => one.method === method.toLowerCase() && patternOf(one.template).test(place.split('?')[0] as string),
     );
-    const described = this.#resolved((found?.operation.responses as Part | undefined)?.[String(answer.status)]);
-    const contentType = answer.headers.get('content-type')?.split(';')[0] ?? '';
-    if (contentType === 'text/event-stream') await answer.body?.cancel();
-    const body = contentType === 'text/event-stream' ? '' : await answer.text();
-    const what = `${method} ${place}: ${answer.status}`;
+    const described = this.#resolved((found?.operation.responses as Part | undefined)?.[String(response.status)]);
+    const contentType = response.headers.get('content-type')?.split(';')[0] ?? '';
+    if (contentType === 'text/event-stream') await response.body?.cancel();
+    const body = contentType === 'text/event-stream' ? '' : await response.text();
+    const what = `${method} ${place}: ${response.status}`;
     if (described === undefined) throw new Error(`${what} is not in the document: ${body}`);
     for (const [name, reference] of Object.entries(described.headers ?? {}))
-      if ((this.#resolved(reference)?.required as unknown) && answer.headers.get(name) === null)
+      if ((this.#resolved(reference)?.required as unknown) && response.headers.get(name) === null)
         throw new Error(`${what} without the header ${name}`);
     this.#checkBody(what, described, contentType, body);
-    if (answer.ok) this.#answered.add(idOf(found?.operation));
-    return answer.status;
+    if (response.ok) this.#exercised.add(idOf(found?.operation));
+    return response.status;
   }
 
   /** Operations for which `ask` never saw a successful answer. */
   unanswered(): string[] {
     return this.#operations
       .map(({ operation }) => idOf(operation))
-      .filter((id) => !this.#answered.has(id))
+      .filter((id) => !this.#exercised.has(id))
       .sort();
   }
 
@@ -133,15 +133,15 @@ export class OpenApiCheck {
         .map((one) => this.#resolved(one))
         .flatMap((one) => ((one?.in as unknown) === 'path' ? [String(one?.name)] : []));
       const inPath = [...template.matchAll(/\{(\w+)\}/g)].map(([, name]) => String(name));
-      const answers = Object.values(operation.responses as Part).map((one) => this.#resolved(one));
-      const schemas = [...answers, this.#resolved(operation.requestBody)].flatMap(
+      const responses = Object.values(operation.responses as Part).map((one) => this.#resolved(one));
+      const schemas = [...responses, this.#resolved(operation.requestBody)].flatMap(
         (body) => body?.content?.['application/json']?.schema ?? [],
       );
       return [
         ...(ids.filter((one) => one === id).length > 1 ? [`${id}: not the only operation of this id`] : []),
         ...(tags.includes(String((operation.tags as unknown as string[])[0])) ? [] : [`${id}: unknown tag`]),
         ...(String(declared) === String(inPath) ? [] : [`${id}: parameters ${String(declared)}`]),
-        ...(answers.every((one) => one?.description !== undefined) ? [] : [`${id}: an answer without description`]),
+        ...(responses.every((one) => one?.description !== undefined) ? [] : [`${id}: an answer without description`]),
         ...(schemas.every((one) => refOf(one)?.startsWith('#/components/schemas/')) ? [] : [`${id}: unnamed schema`]),
       ];
     });

@@ -62,8 +62,8 @@ export async function readPage(
   const nothing = { documents: [], next: null };
   if (!isStream(stream) || !kind.isWellFormed()) return nothing;
   return inShownEpoch<DocumentPage>(table, stream, nothing, async (epoch) => {
-    const answer = await pageOf(table, stream, epoch, after, { kind, limit, bytesMax, where });
-    return { answer, isCertain: false };
+    const page = await pageOf(table, stream, epoch, after, { kind, limit, bytesMax, where });
+    return { answer: page, isCertain: false };
   });
 }
 
@@ -129,9 +129,9 @@ async function inShownEpoch<T>(
   let shown = await shownEpoch(table, stream);
   for (let epochs = 0; epochs < EPOCHS_MAX; epochs++) {
     if (shown === null) return nothing;
-    const { answer, isCertain } = await read(shown);
+    const { answer: result, isCertain } = await read(shown);
     const now = isCertain ? shown : await shownEpoch(table, stream);
-    if (now === shown) return answer;
+    if (now === shown) return result;
     shown = now;
   }
   throw new Fault(

@@ -56,7 +56,7 @@ export interface ItemPage {
 /** Keys of one BatchGetItem. */
 const KEYS_MAX = 100;
 /** Answers in a row that return none of the keys. */
-const EMPTY_ANSWERS_MAX = 5;
+const EMPTY_RESPONSES_MAX = 5;
 /**
  * Unprocessed keys were throttled: asking for them at once would only be throttled again, together with other calls.
  */
@@ -92,12 +92,12 @@ export class ViewsTable {
     let left = [...keys];
     for (let empty = 0, partial = 0; left.length > 0;) {
       const RequestItems = { [this.name]: { Keys: left.slice(0, KEYS_MAX), ConsistentRead: true } };
-      const answer = await this.#read(() => this.#client.send(new BatchGetItemCommand({ RequestItems })));
-      const rest = answer.UnprocessedKeys?.[this.name]?.Keys ?? [];
+      const response = await this.#read(() => this.#client.send(new BatchGetItemCommand({ RequestItems })));
+      const rest = response.UnprocessedKeys?.[this.name]?.Keys ?? [];
       // Keyed by the table's name or its ARN, whichever AWS prefers; only this table was asked.
-      found.push(...Object.values(answer.Responses ?? {}).flat());
+      found.push(...Object.values(response.Responses ?? {}).flat());
       empty = rest.length === Math.min(left.length, KEYS_MAX) ? empty + 1 : 0;
-      if (empty === EMPTY_ANSWERS_MAX)
+      if (empty === EMPTY_RESPONSES_MAX)
         throw new Fault('unavailable', `the DynamoDB table "${this.name}" left a whole batch unprocessed`);
       left = [...rest, ...left.slice(KEYS_MAX)];
       partial = rest.length > 0 ? partial + 1 : 0;

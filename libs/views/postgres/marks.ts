@@ -40,8 +40,8 @@ export function postgresMarks(
       const statements = isFirst
         ? [epochLock(stream), { text: INSERT, values }]
         : [{ text: REPLACE, values: [...values, expectedVersion], keepsPlan: true }];
-      const answers = await connection.write(statements);
-      return answers.at(-1)!.length === 1 ? 'saved' : 'conflict';
+      const results = await connection.write(statements);
+      return results.at(-1)!.length === 1 ? 'saved' : 'conflict';
     },
     async marks(after, limit) {
       const page =
@@ -102,8 +102,8 @@ export function postgresEpochs(
     async switchTo(stream, epoch) {
       if (!isStorable(stream)) return 'conflict';
       const steps = [RETIRE, SHOW, IS_SHOWN].map((text) => ({ text, values: [stream, epoch] }));
-      const answers = await connection.write([epochLock(stream), ...steps]);
-      return answers.at(-1)!.length === 1 ? 'switched' : 'conflict';
+      const results = await connection.write([epochLock(stream), ...steps]);
+      return results.at(-1)!.length === 1 ? 'switched' : 'conflict';
     },
     async abandonBuild(stream, epoch) {
       if (isStorable(stream)) await connection.write([epochLock(stream), { text: ABANDON, values: [stream, epoch] }]);

@@ -118,14 +118,14 @@ function waitOf(call: Call): URLSearchParams {
 
 async function show(call: Call, source: DocumentSource, id: string): Promise<void> {
   const { api, stream } = source;
-  const answer = await api.send('GET', `${listRoute(source)}/${segment(id)}?${waitOf(call)}`);
+  const response = await api.send('GET', `${listRoute(source)}/${segment(id)}?${waitOf(call)}`);
   const doubts = new DocumentWarnings(source, { hasWaited: call.flags.has('wait') });
-  doubts.warn(readWarningHeader(answer.headers));
-  if (answer.status === 404) await sayWhatExists(source, await kindsOf(api, stream), { streams: !call.json });
-  const page = pageOfOne(api, answer);
+  doubts.warn(readWarningHeader(response.headers));
+  if (response.status === 404) await sayWhatExists(source, await kindsOf(api, stream), { streams: !call.json });
+  const page = pageOfOne(api, response);
   if (call.flags.has('csv')) await sayCsv(rowsOf(source, [page]));
   else if (call.flags.has('columns') || call.flags.has('records')) printerOf(call, source)(page.documents);
-  else sayJson(api.verbatimOf(answer), call.json ? 0 : 2);
+  else sayJson(api.verbatimOf(response), call.json ? 0 : 2);
   if (isExport(call)) doubts.sayWatermark(page.foldedThrough, page.isSplit);
   doubts.note(page.documents);
   await doubts.sayIncomplete(page.foldedThrough, false);

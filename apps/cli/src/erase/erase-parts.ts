@@ -180,20 +180,20 @@ async function dropDeadLetters(holders: Holders, stream: string, eraseOps: () =>
   if (routes.length > 0) await eraseOps();
   let dropped = 0n;
   for (const route of routes) {
-    const answer = await holders.relay.send('DELETE', route);
-    if (answer.status === 204) dropped++;
-    else if (answer.status !== 404) throw holders.relay.refusal(answer);
+    const response = await holders.relay.send('DELETE', route);
+    if (response.status === 204) dropped++;
+    else if (response.status !== 404) throw holders.relay.refusal(response);
   }
   return dropped;
 }
 
 async function eraseLog(relay: Api, stream: string, report: Progress, onOldBytes: OnOldBytes): Promise<bigint> {
   report(`${stream}: the relay is erasing its ops`);
-  const answer = await relay.request<ErasedStream>('DELETE', streamRoute(stream), {
+  const response = await relay.request<ErasedStream>('DELETE', streamRoute(stream), {
     timeoutMs: Infinity,
   });
-  if (answer.not_overwritten !== undefined) onOldBytes(answer.not_overwritten);
-  return BigInt(answer.erased);
+  if (response.not_overwritten !== undefined) onOldBytes(response.not_overwritten);
+  return BigInt(response.erased);
 }
 
 /** Erases what the ops up to a seq have left in the views. `last` is the end of the log's last erasure. */

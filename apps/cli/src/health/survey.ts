@@ -251,11 +251,11 @@ export async function healthOf(api: Api, timeoutMs = PROBE_MS_MAX): Promise<Heal
   const { service, url } = api;
   try {
     const askedMs = Date.now();
-    const answer = await api.send('GET', '/readyz', { ...NEW_CONNECTION, timeoutMs });
+    const response = await api.send('GET', '/readyz', { ...NEW_CONNECTION, timeoutMs });
     // The header has whole seconds.
-    const skew_ms = skewOf(Date.parse(answer.headers.get('date') ?? ''), askedMs - 1000, Date.now());
-    if (answer.status !== 200 && answer.status !== 503) throw api.refusal(answer);
-    const { status, checks = {}, warnings = [] } = api.jsonOf<Ready | null>(answer) ?? {};
+    const skew_ms = skewOf(Date.parse(response.headers.get('date') ?? ''), askedMs - 1000, Date.now());
+    if (response.status !== 200 && response.status !== 503) throw api.refusal(response);
+    const { status, checks = {}, warnings = [] } = api.jsonOf<Ready | null>(response) ?? {};
     const isOther = Object.keys(checks).some((name) => (OWN_CHECK[name] ?? service) !== service);
     const lacksOwn = Object.entries(OWN_CHECK).some(([name, owner]) => owner === service && !(name in checks));
     const lacksLog = service === 'relay' && !('op_store' in checks);

@@ -20,7 +20,7 @@ export function howToGoOn({ table, reached, sending }: Upload, left: readonly In
 }
 
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const;
-const ANSWER_MS_MAX = 3000;
+const RESPONSE_MS_MAX = 3000;
 /** How long to wait for a file's next record. A pipe may never deliver one. */
 const READ_MS_MAX = 300;
 
@@ -35,7 +35,7 @@ export async function untilInterrupted(work: Promise<void>, upload: Upload, stop
     await Promise.race([work, once(stop.signal, 'abort')]);
     if (!stop.signal.aborted) return;
     const ended = work.catch(() => {});
-    await Promise.race([upload.sending?.catch(() => {}), setTimeout(ANSWER_MS_MAX)]);
+    await Promise.race([upload.sending?.catch(() => {}), setTimeout(RESPONSE_MS_MAX)]);
     await Promise.race([ended, setTimeout(READ_MS_MAX)]);
   } finally {
     for (const signal of SIGNALS) process.off(signal, interrupt);

@@ -114,23 +114,23 @@ export async function warningsAbout(fold: Api, stream: string, table: Table, has
 async function doubtsOfTotals(fold: Api, stream: string, { totals }: Table): Promise<string[]> {
   const doubts: string[] = [];
   for (const name of Object.keys(withoutRollups(totals ?? {}))) {
-    const answer = await fold.send('GET', `${streamRoute(stream)}/documents/${segment(name)}?limit=${PAGE}`);
-    if (answer.status !== 200) {
-      const { message, exitCode } = fold.refusal(answer);
+    const response = await fold.send('GET', `${streamRoute(stream)}/documents/${segment(name)}?limit=${PAGE}`);
+    if (response.status !== 200) {
+      const { message, exitCode } = fold.refusal(response);
       throw new Problem(`the events are stored, but the total ${name} cannot be read: ${message}`, exitCode);
     }
-    const warning = readWarningHeader(answer.headers);
+    const warning = readWarningHeader(response.headers);
     if (warning !== null) doubts.push(`the total ${name}: ${warning}`);
   }
   return doubts;
 }
 
 async function parkedIn(fold: Api, stream: string, hasNew: boolean): Promise<string[]> {
-  const answer = await fold.send('GET', `${streamRoute(stream)}/parked?limit=${PAGE}`);
-  if (answer.status === 403)
+  const response = await fold.send('GET', `${streamRoute(stream)}/parked?limit=${PAGE}`);
+  if (response.status === 403)
     return hasNew ? [`whether ops of ${stream} were parked is only shown with the permission observe`] : [];
-  if (answer.status !== 200) throw fold.refusal(answer);
-  const { parked, next } = fold.jsonOf<ParkedOps>(answer);
+  if (response.status !== 200) throw fold.refusal(response);
+  const { parked, next } = fold.jsonOf<ParkedOps>(response);
   const [first] = parked;
   if (first === undefined) return [];
   const count = `${next === null ? '' : 'at least '}${opsOf(parked.length, stream)} parked`;

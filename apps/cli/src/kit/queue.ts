@@ -18,10 +18,10 @@ export async function waitForQueue(api: Api, tenant: string, report: Progress): 
   const stall = new ProgressTimeout(`the queue of tenant ${tenant} is not draining: see tidemark doctor`);
   for (let fewest = Infinity, earliestMs = -Infinity; ; await sleep(POLL_MS)) {
     const askedMs = performance.now();
-    const answer = await relay.send('GET', `/v1/intake/${segment(tenant)}`);
-    if (answer.status === 404) return false;
-    if (answer.status !== 200) throw relay.refusal(answer);
-    const queued = relay.jsonOf<TenantIntake>(answer);
+    const response = await relay.send('GET', `/v1/intake/${segment(tenant)}`);
+    if (response.status === 404) return false;
+    if (response.status !== 200) throw relay.refusal(response);
+    const queued = relay.jsonOf<TenantIntake>(response);
     // An age of 0 proves nothing: it is also reported while a clock is behind the time of the oldest event.
     const queuedAtMs = queued.oldest_ms > 0 ? askedMs - queued.oldest_ms : startedMs;
     if (queued.pending === 0 || queuedAtMs > startedMs + SKEW_MS) return true;

@@ -104,9 +104,9 @@ async function* changesOf(source: DocumentSource, prefix: string): AsyncGenerato
   const request = { timeoutMs: (WAIT_SECS + 30) * 1000 };
   let poll: (() => Promise<ListedPage>) | undefined;
   const nextChanges = async (): Promise<ListedPage> => {
-    const answer = await api.send('GET', `${streamRoute(stream)}/changes/${segment(kind)}?${query}`, request);
+    const response = await api.send('GET', `${streamRoute(stream)}/changes/${segment(kind)}?${query}`, request);
     // The table has partitions. Any other conflict is reported by the list too.
-    return answer.status === 409 ? (poll = pollerOf(source, prefix))() : pageOf(api, answer);
+    return response.status === 409 ? (poll = pollerOf(source, prefix))() : pageOf(api, response);
   };
   for (let isAway = false; ;) {
     const page = await (poll ?? nextChanges)().catch((error: unknown) => {
@@ -132,8 +132,8 @@ function pollerOf(source: DocumentSource, id: string): () => Promise<ListedPage>
     const isReset = after === null;
     if (isReset) pages = await sleep(PAUSE_MS * pages, 0);
     const query = new URLSearchParams({ limit: '1000', ...(after !== null && { after }) });
-    const answer = await api.send('GET', listRoute(source) + (id ? `/${segment(id)}` : `?${query}`));
-    const page = !id ? pageOf(api, answer) : answer.status === 404 ? NO_PAGE : pageOfOne(api, answer);
+    const response = await api.send('GET', listRoute(source) + (id ? `/${segment(id)}` : `?${query}`));
+    const page = !id ? pageOf(api, response) : response.status === 404 ? NO_PAGE : pageOfOne(api, response);
     [after, pages] = [page.next, pages + 1];
     return { ...page, isReset, isComplete: after === null };
   };

@@ -8,7 +8,7 @@ import { type ListedDocument, type DocumentSource, totalOf } from './pages.ts';
 // Prints notes that the reader of a result should know. They go to standard error, and never fail the command.
 
 /** Returns null if the token may not use the route, or the service is unreachable. */
-async function ifAnswered<T>(api: Api, route: string, request?: Request): Promise<Read<T> | null> {
+async function getIfAvailable<T>(api: Api, route: string, request?: Request): Promise<Read<T> | null> {
   return api.request<T>('GET', route, request).catch((error: unknown) => {
     if (error instanceof Problem) return null;
     throw error;
@@ -16,13 +16,13 @@ async function ifAnswered<T>(api: Api, route: string, request?: Request): Promis
 }
 
 export async function kindsOf(api: Api, stream: string): Promise<readonly string[] | null> {
-  return (await ifAnswered<Kinds>(api, `${streamRoute(stream)}/documents`))?.kinds ?? null;
+  return (await getIfAvailable<Kinds>(api, `${streamRoute(stream)}/documents`))?.kinds ?? null;
 }
 
 /** Names streams that the fold-worker or the relay has, first those that are most like the one that was asked for. */
 export async function otherStreams(api: Api, asked: string): Promise<string> {
   const route = api.service === 'fold' ? '/v1/fold/streams?limit=100' : '/v1/streams?limit=100&order=store';
-  const page = await ifAnswered<Paged<'streams', StreamHead>>(api, route);
+  const page = await getIfAvailable<Paged<'streams', StreamHead>>(api, route);
   const table = parseStreamName(asked) === null ? `; the stream of a table is TENANT.TABLE, such as 0.${asked}` : '';
   if (page?.streams === undefined) return `check its name${table}`;
   const names = page.streams.map(({ stream }) => stream).filter((stream) => stream !== asked);
@@ -113,8 +113,8 @@ export class DocumentWarnings {
     if (!this.#hasTotals && !isEmpty) return;
     const { api, stream, kind } = this.#source;
     const [mark, lag] = await Promise.all([
-      ifAnswered<Watermark>(api, `${streamRoute(stream)}/watermark`, request),
-      ifAnswered<Lag>(api, `${streamRoute(stream)}/lag`, request),
+      getIfAvailable<Watermark>(api, `${streamRoute(stream)}/watermark`, request),
+      getIfAvailable<Lag>(api, `${streamRoute(stream)}/lag`, request),
     ]);
     const extent = mark?.partitions ? 'incomplete' : `only complete through seq ${foldedThrough}`;
     if (!this.#hasWaited && BigInt(lag?.lag_ops ?? 0) > 0n)

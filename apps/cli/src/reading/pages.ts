@@ -46,8 +46,8 @@ export const listRoute = ({ stream, kind }: DocumentSource): string =>
   `${streamRoute(stream)}/documents/${segment(kind)}`;
 
 /** Throws a Problem if the response is an error, or is not a page. */
-export function pageOf(api: Api, answer: ApiResponse): ListedPage {
-  const { members } = bodyOf(api, answer);
+export function pageOf(api: Api, response: ApiResponse): ListedPage {
+  const { members } = bodyOf(api, response);
   const [documents, next, removed] = [members.get('documents'), members.get('next'), members.get('removed')];
   if (!Array.isArray(documents) || (next !== null && typeof next !== 'string')) throw api.unexpectedResponse();
   const through = members.get('folded_through');
@@ -55,7 +55,7 @@ export function pageOf(api: Api, answer: ApiResponse): ListedPage {
     documents: documents.map((one) => documentOf(api, one)),
     next,
     foldedThrough: through instanceof JsonNumber ? BigInt(through.text) : 0n,
-    warning: readWarningHeader(answer.headers),
+    warning: readWarningHeader(response.headers),
     isSplit: members.has('partitions'),
     removed: Array.isArray(removed) ? removed.map(String) : [],
     isReset: members.get('reset') === true,
@@ -64,14 +64,14 @@ export function pageOf(api: Api, answer: ApiResponse): ListedPage {
 }
 
 /** Turns a response with one document into a page. */
-export function pageOfOne(api: Api, answer: ApiResponse): ListedPage {
-  const whole = bodyOf(api, answer);
+export function pageOfOne(api: Api, response: ApiResponse): ListedPage {
+  const whole = bodyOf(api, response);
   const through = whole.members.get('folded_through');
   return {
     documents: [documentOf(api, whole)],
     next: null,
     foldedThrough: through instanceof JsonNumber ? BigInt(through.text) : 0n,
-    warning: readWarningHeader(answer.headers),
+    warning: readWarningHeader(response.headers),
     isSplit: whole.members.has('partitions'),
     removed: [],
     isReset: false,
@@ -79,10 +79,10 @@ export function pageOfOne(api: Api, answer: ApiResponse): ListedPage {
   };
 }
 
-export function bodyOf(api: Api, answer: ApiResponse): JsonObject {
-  if (answer.status >= 300) throw api.refusal(answer);
+export function bodyOf(api: Api, response: ApiResponse): JsonObject {
+  if (response.status >= 300) throw api.refusal(response);
   try {
-    const body = readJson(answer.text, { depthMax: Infinity, checkSurrogates: false });
+    const body = readJson(response.text, { depthMax: Infinity, checkSurrogates: false });
     if (body instanceof JsonObject) return body;
   } catch {
     // This is reported below, like JSON of another form.

@@ -167,9 +167,9 @@ async function ready(app: string, url: string): Promise<void> {
   const signal = AbortSignal.timeout(READY_MS_MAX);
   let state = 'no answer';
   while (!signal.aborted) {
-    const answer = await fetch(`${url}/readyz`, { signal }).catch(() => null);
-    state = (await answer?.text().catch(messageOf)) ?? state;
-    if (answer?.ok) return;
+    const response = await fetch(`${url}/readyz`, { signal }).catch(() => null);
+    state = (await response?.text().catch(messageOf)) ?? state;
+    if (response?.ok) return;
     await sleep(50);
   }
   throw notReady(app, state);

@@ -70,8 +70,8 @@ export async function startVendors() {
     },
     events: () => publish.mock.calls.map(([, body]) => decodeEvent(body)),
     async deliver(table: string, delivery: Delivery): Promise<string> {
-      const answer = await fetch(`${ingest.url}/v1/in/0/${table}`, { method: 'POST', ...delivery });
-      return `${answer.status} ${await answer.text()}`;
+      const response = await fetch(`${ingest.url}/v1/in/0/${table}`, { method: 'POST', ...delivery });
+      return `${response.status} ${await response.text()}`;
     },
   };
 }

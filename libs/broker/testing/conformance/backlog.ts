@@ -79,7 +79,7 @@ async function expectNames(
   ask: () => Promise<readonly string[]>,
   sorted: readonly string[],
 ): Promise<void> {
-  const answer = async () => [...(await ask())].sort();
-  if (harness.isRealTime) await until(async () => (await answer()).join() === sorted.join(), POLL_MS);
-  else deepEqual(await answer(), sorted);
+  const readSorted = async () => [...(await ask())].sort();
+  if (harness.isRealTime) await until(async () => (await readSorted()).join() === sorted.join(), POLL_MS);
+  else deepEqual(await readSorted(), sorted);
 }

@@ -138,8 +138,8 @@ export class Publishing {
   }
 
   /** Calls `run` once after that many answers. */
-  after(answers: number, run: () => void): this {
-    this.#events.push({ after: answers, run });
+  after(responses: number, run: () => void): this {
+    this.#events.push({ after: responses, run });
     return this;
   }
 
@@ -166,7 +166,7 @@ export class Publishing {
 }
 
 /** Every answered key is stored once, with the seq of the answer. */
-export function expectOnce(stored: readonly Stored[], answered: ReadonlyMap<string, bigint>): void {
-  expect(new Map(stored.map(({ key, seq }) => [key, seq]))).toEqual(answered);
-  expect(stored).toHaveLength(answered.size);
+export function expectOnce(stored: readonly Stored[], acknowledged: ReadonlyMap<string, bigint>): void {
+  expect(new Map(stored.map(({ key, seq }) => [key, seq]))).toEqual(acknowledged);
+  expect(stored).toHaveLength(acknowledged.size);
 }

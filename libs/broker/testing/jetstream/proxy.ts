@@ -27,8 +27,8 @@ export async function cutProxy(target: string) {
       losingRequests = false;
       client.destroy();
     });
-    upstream.on('data', (answer) => {
-      if (!losing) return void client.write(answer);
+    upstream.on('data', (response) => {
+      if (!losing) return void client.write(response);
       // The server has answered, and now the client sees the connection end.
       losing = false;
       cuts++;

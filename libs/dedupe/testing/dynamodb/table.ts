@@ -106,8 +106,8 @@ export function watched(client: DynamoClient, script: Script = () => undefined):
   return {
     send: async (command, options) => {
       const call = { name: command.constructor.name.replace(/Command$/, ''), input: command.input };
-      const answer = await script(call, options?.abortSignal);
-      return answer === undefined ? client.send(command, options) : (answer as never);
+      const response = await script(call, options?.abortSignal);
+      return response === undefined ? client.send(command, options) : (response as never);
     },
   };
 }

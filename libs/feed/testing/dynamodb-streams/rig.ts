@@ -329,9 +329,9 @@ export class SpecLife {
         }
         this.#open++;
         return send(command, options).then(
-          (answer) => this.#answered(() => answer),
+          (response) => this.#respond(() => response),
           (thrown: unknown) =>
-            this.#answered(() => {
+            this.#respond(() => {
               throw thrown;
             }),
         );
@@ -348,13 +348,13 @@ export class SpecLife {
     }
   }
 
-  #answered<T>(answer: () => T): T | Promise<never> | Promise<Awaited<T>> {
+  #respond<T>(respond: () => T): T | Promise<never> | Promise<Awaited<T>> {
     if (--this.#open === 0) {
       this.#idle.resolve();
       this.#idle = Promise.withResolvers();
     }
     if (this.isDead) return this.#never;
-    return this.#held === null ? answer() : this.#later(answer);
+    return this.#held === null ? respond() : this.#later(respond);
   }
 
   pause(): void {

@@ -85,17 +85,17 @@ export const prefixRegistryConformance: readonly ConformanceCase<PrefixRegistryH
     title: 'RLY-15: of 8 replicas that ask for one prefix at once exactly one keeps it, and all 8 differ',
     kills: 'looks-before-it-claims',
     async run({ open }) {
-      const answers = await race(open, (registry, i) => registry.register('s', 'aaaa', `uuid-${i}`));
-      equal(answers.filter(({ outcome }) => outcome === 'registered').length, 1);
-      equal(new Set(answers.map(prefixOf)).size, 8);
+      const registrations = await race(open, (registry, i) => registry.register('s', 'aaaa', `uuid-${i}`));
+      equal(registrations.filter(({ outcome }) => outcome === 'registered').length, 1);
+      equal(new Set(registrations.map(prefixOf)).size, 8);
     },
   },
   {
     title: 'RLY-15: one replica that asks 8 times at once is registered 8 times',
     kills: 'loses-against-itself',
     async run({ open }) {
-      const answers = await race(open, (registry) => registry.register('s', 'aaaa', 'uuid-A'));
-      deepEqual(answers, Array(8).fill(REGISTERED));
+      const registrations = await race(open, (registry) => registry.register('s', 'aaaa', 'uuid-A'));
+      deepEqual(registrations, Array(8).fill(REGISTERED));
     },
   },
   {
@@ -112,8 +112,8 @@ function reassigned(newPrefix: string): Registration {
   return { outcome: 'reassigned', newPrefix };
 }
 
-function prefixOf(answer: Registration): string {
-  return answer.outcome === 'registered' ? 'aaaa' : answer.newPrefix;
+function prefixOf(registration: Registration): string {
+  return registration.outcome === 'registered' ? 'aaaa' : registration.newPrefix;
 }
 
 /** The call on 8 handles at once. */

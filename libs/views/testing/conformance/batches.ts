@@ -72,12 +72,12 @@ export const batchCases: readonly ConformanceCase<ViewsHarness>[] = [
 type Asked = Parameters<Views['registers']>;
 
 class RemembersRegisters extends MemoryViews {
-  readonly #answers = new Map<string, ReadonlyMap<string, Member>>();
+  readonly #results = new Map<string, ReadonlyMap<string, Member>>();
 
   override async registers(...asked: Asked) {
     const key = JSON.stringify(asked);
-    this.#answers.set(key, this.#answers.get(key) ?? (await super.registers(...asked)));
-    return this.#answers.get(key)!;
+    this.#results.set(key, this.#results.get(key) ?? (await super.registers(...asked)));
+    return this.#results.get(key)!;
   }
 }
 
