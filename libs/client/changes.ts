@@ -58,7 +58,7 @@ export async function* changesOf(
   for (let { since } = options; ; wait = nextWait()) {
     const query = queryOf({ wait, prefix, limit, since });
     const path = `/v1/streams/${segment(stream)}/changes/${segment(kind)}?${query}`;
-    const askedAtMs = clock.monotonic();
+    const requestedAtMs = clock.monotonic();
     const request = { method: 'GET', path, signal, waitMs: wait * 1000 } as const;
     const reading = service.call(request, (response) => ({
       ...pageIn(Members.of(response.body)),
@@ -68,7 +68,7 @@ export async function* changesOf(
     if (page === null) return;
     if (page.next === since) {
       list?.onUnchanged();
-      const leftMs = POLL_MS - (clock.monotonic() - askedAtMs);
+      const leftMs = POLL_MS - (clock.monotonic() - requestedAtMs);
       if (leftMs > 0 && wait === nextWait()) await sleeper.sleep(leftMs, signal);
       continue;
     }

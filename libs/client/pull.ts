@@ -97,13 +97,13 @@ export async function* tailByPolls(
   const { waitSecs = WAIT_SECS, signal } = options;
   let told: bigint | undefined;
   for (let cursor = since; ;) {
-    const askedAtMs = clock.monotonic();
+    const requestedAtMs = clock.monotonic();
     const page = await unlessAborted(pullPage(service, stream, cursor, { ...options, waitSecs }), signal);
     if (page === null) return;
     const isNews = page.lostAfter !== undefined && page.lostAfter !== told;
     told = page.lostAfter;
     if (page.next === cursor && !isNews) {
-      const leftMs = POLL_MS - (clock.monotonic() - askedAtMs);
+      const leftMs = POLL_MS - (clock.monotonic() - requestedAtMs);
       if (leftMs > 0) await sleeper.sleep(leftMs, signal);
       continue;
     }
@@ -159,8 +159,8 @@ async function connection(service: Service, ops: string, since: bigint, options:
   const query = queryOf({ since, limit });
   const path = `${ops}?${query}`;
   const request = { method: 'GET', path, signal, headers: { accept: 'text/event-stream' } } as const;
-  const ask = await service.ask(request, tokenRefused);
-  return eventStream(service.world, ask);
+  const httpRequest = await service.ask(request, tokenRefused);
+  return eventStream(service.world, httpRequest);
 }
 
 function pageIn(data: string): Page {
@@ -202,12 +202,12 @@ const IDLE_MS = 60_000;
  * The items of one connection, in order. Ends when the connection ends, and throws a ServiceError when connecting
  * fails, the connection breaks or it becomes silent. Leaving the loop early closes the connection.
  */
-async function* eventStream(world: World, ask: HttpRequest): AsyncGenerator<StreamItem, void, undefined> {
-  const leave = following(ask.signal);
+async function* eventStream(world: World, request: HttpRequest): AsyncGenerator<StreamItem, void, undefined> {
+  const leave = following(request.signal);
   const { signal } = leave;
   let body: ReadableStreamDefaultReader<Uint8Array> | undefined;
   try {
-    const { reader, lostAfter } = await within(world.sleeper, ask.timeoutMs, opened(world, ask, signal));
+    const { reader, lostAfter } = await within(world.sleeper, request.timeoutMs, opened(world, request, signal));
     body = reader;
     if (lostAfter !== undefined) yield { kind: 'loss', lostAfter };
     const decoder = new TextDecoder('utf-8', { fatal: true });
@@ -218,16 +218,16 @@ async function* eventStream(world: World, ask: HttpRequest): AsyncGenerator<Stre
       yield* parser.push(decoder.decode(value, { stream: true }));
     }
   } catch (thrown) {
-    throw failure(thrown, ask.signal);
+    throw failure(thrown, request.signal);
   } finally {
     leave.abort();
     body?.cancel().catch(() => undefined);
   }
 }
 
-async function opened(world: World, ask: HttpRequest, signal: AbortSignal) {
-  const response = await fetched(world, ask, signal);
-  if (response.status !== 200) throw refused(await whole(response), world.clock, adviceFor(ask, response));
+async function opened(world: World, request: HttpRequest, signal: AbortSignal) {
+  const response = await fetched(world, request, signal);
+  if (response.status !== 200) throw refused(await whole(response), world.clock, adviceFor(request, response));
   // The relay sends a 503 as a stream that ends at once, for the sake of EventSource.
   if (response.headers.has('tidemark-outcome')) {
     const body = new TextEncoder().encode('the relay cannot send events now');

@@ -24,7 +24,7 @@ export class PushQueue {
   readonly #due: Attempt[] = [];
   #requests = 0;
   #joins = false;
-  #asksAtMs = -Infinity;
+  #probesAtMs = -Infinity;
   #pauseMs = PAUSE_MS_MIN;
 
   constructor(service: Service) {
@@ -50,7 +50,7 @@ export class PushQueue {
   #sendDue(): void {
     const due = this.#due.splice(0).filter(({ isEnded }) => !isEnded);
     for (const attempts of requestsOf(due, this.#joins ? JOINED_MAX : 1)) void this.#send(attempts);
-    if (this.#requests > 1 && !this.#joins && this.#nowMs() >= this.#asksAtMs) void this.#ask();
+    if (this.#requests > 1 && !this.#joins && this.#nowMs() >= this.#probesAtMs) void this.#probe();
   }
 
   async #send(attempts: readonly Attempt[]): Promise<void> {
@@ -88,15 +88,15 @@ export class PushQueue {
     }
   }
 
-  async #ask(): Promise<void> {
-    this.#asksAtMs = Infinity;
+  async #probe(): Promise<void> {
+    this.#probesAtMs = Infinity;
     this.#joins = await takesJoined(this.service);
     if (!this.#joins) this.#pause();
   }
 
   #pause(): void {
     this.#joins = false;
-    this.#asksAtMs = this.#nowMs() + this.#pauseMs;
+    this.#probesAtMs = this.#nowMs() + this.#pauseMs;
     this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX);
   }
 

@@ -79,10 +79,10 @@ export class Attempt {
 
 export async function sendAlone(service: Service, attempt: Attempt): Promise<Stored> {
   const { stream, batch, signal } = attempt;
-  const ask = await service.ask(pushRequest(stream, batch.text, signal), batch.tokenRefused);
+  const httpRequest = await service.ask(pushRequest(stream, batch.text, signal), batch.tokenRefused);
   // The request follows the signal by itself.
   attempt.leaveRequest = () => {};
-  const response = await exchange(service.world, ask);
+  const response = await exchange(service.world, httpRequest);
   return readAs(() => storedIn(response, batch), response.status);
 }
 
@@ -111,8 +111,8 @@ const JOINED: Request = { method: 'POST', path: '/v1/pushes', headers: { 'conten
  */
 export async function takesJoined(service: Service): Promise<boolean> {
   try {
-    const ask = await service.ask({ ...JOINED, body: '' }, false);
-    const { status, headers, body } = await exchange(service.world, ask);
+    const httpRequest = await service.ask({ ...JOINED, body: '' }, false);
+    const { status, headers, body } = await exchange(service.world, httpRequest);
     return status === 200 && body.length === 0 && headers.get('content-type')?.startsWith(NDJSON) === true;
   } catch {
     return false;
@@ -123,7 +123,7 @@ export async function takesJoined(service: Service): Promise<boolean> {
 export async function sendJoined(service: Service, wanted: readonly Attempt[]): Promise<void> {
   const unwanted = new AbortController();
   const tokenRefused = wanted.some(({ batch }) => batch.tokenRefused);
-  const ask = await service.ask({ ...JOINED, signal: unwanted.signal }, tokenRefused);
+  const httpRequest = await service.ask({ ...JOINED, signal: unwanted.signal }, tokenRefused);
   const attempts = wanted.filter(({ isEnded }) => !isEnded);
   const areEnded = () => attempts.every(({ isEnded }) => isEnded);
   const leaveRequest = () => void (areEnded() && unwanted.abort());
@@ -138,7 +138,7 @@ export async function sendJoined(service: Service, wanted: readonly Attempt[]): 
     return { status: response.status, headers: response.headers, body: new Uint8Array() };
   };
   try {
-    const { status } = await exchange(service.world, { ...ask, body, read });
+    const { status } = await exchange(service.world, { ...httpRequest, body, read });
     if (!areEnded()) throw new ServiceError('the response lacks a push', { status, outcome: 'unknown' });
   } catch (thrown) {
     if (!areEnded()) throw thrown;

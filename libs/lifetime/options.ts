@@ -86,13 +86,13 @@ export function changeStream(
 /** Like OpStore.readAhead, but the page ends at a hole that may still be filled. */
 export async function provedPage(
   { database, lifetime }: Pick<LifetimeOptions, 'database' | 'lifetime'>,
-  ...asked: Parameters<OpStore['readAhead']>
+  ...args: Parameters<OpStore['readAhead']>
 ): Promise<readonly SeenOp[]> {
-  const page = await database.readAhead(...asked);
+  const page = await database.readAhead(...args);
   if (lifetime.kind === 'transactional') return page;
   for (const [nth, { seq }] of page.entries()) {
-    for (let at = page[nth - 1]?.seq ?? asked[1]; at < seq - 1n;) {
-      const through = await database.burnedThrough(asked[0], at).catch((thrown: unknown) => {
+    for (let at = page[nth - 1]?.seq ?? args[1]; at < seq - 1n;) {
+      const through = await database.burnedThrough(args[0], at).catch((thrown: unknown) => {
         if (asFault(thrown).code !== 'conflict') throw thrown;
         const cure = 'if the tables were restored, restore the registry to a later second';
         throw new Fault('corrupt', `the ops above seq ${at} were removed, and the registry has no such cut: ${cure}`);

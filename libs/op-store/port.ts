@@ -270,8 +270,8 @@ export interface PrefixRegistry {
  * The prefixes that a replica without one may get, in the order in which they are tried: the one it asks for, then its
  * candidates.
  */
-export function* prefixesFor(asked: string, replicaUuid: string, candidatesMax: number): Generator<string> {
-  yield asked;
+export function* prefixesFor(requested: string, replicaUuid: string, candidatesMax: number): Generator<string> {
+  yield requested;
   const candidate = prefixCandidates(replicaUuid);
   for (let n = 0; n < candidatesMax; n++) yield candidate(n);
 }
@@ -282,8 +282,8 @@ export function prefixesExhausted(candidatesMax: number): Fault {
 }
 
 /** The answer to a replica that asked for one prefix and owns this one. */
-export function registration(asked: string, owned: string): Registration {
-  return asked === owned ? { outcome: 'registered' } : { outcome: 'reassigned', newPrefix: owned };
+export function registration(requested: string, owned: string): Registration {
+  return requested === owned ? { outcome: 'registered' } : { outcome: 'reassigned', newPrefix: owned };
 }
 
 export interface PresentMachine extends Announcement {

@@ -128,8 +128,8 @@ export class StreamWriter {
     });
   }
 
-  #enqueue(stream: string, asked: Pick<Push, 'ops' | 'bytes' | 'condition' | 'resolve' | 'reject'>): void {
-    const { ops, bytes, condition, resolve, reject } = asked;
+  #enqueue(stream: string, request: Pick<Push, 'ops' | 'bytes' | 'condition' | 'resolve' | 'reject'>): void {
+    const { ops, bytes, condition, resolve, reject } = request;
     const known = this.#queues.get(stream);
     const queue = known ?? { waiting: [], pushes: 0, bytes: 0 };
     const problem = this.#fullness(queue, bytes);

@@ -145,8 +145,8 @@ function nameMoves({ opStore, transfer }: OpLog, store: OpLogName): void {
     // On Postgres the ping is a write, which the seal refuses.
     if (store !== 'postgres') assertUnmoved(await transfer.mark());
   };
-  opStore.append = (...asked) => plain.append(...asked).catch(named);
-  opStore.appendIf = (...asked) => plain.appendIf(...asked).catch(named);
+  opStore.append = (...args) => plain.append(...args).catch(named);
+  opStore.appendIf = (...args) => plain.appendIf(...args).catch(named);
   opStore.ping = () => ping().catch(named);
 }
 

@@ -96,8 +96,8 @@ export function list<Item>(
   return {
     key: (item) => String(item[key]),
     async page(after, limit) {
-      const asked = withQuery(place, { ...query, after, limit });
-      const { body, warning } = await exchange<Record<string, unknown>>('GET', service, asked);
+      const url = withQuery(place, { ...query, after, limit });
+      const { body, warning } = await exchange<Record<string, unknown>>('GET', service, url);
       return { items: body[member] as Read<Item>[], next: body.next === null ? null : String(body.next), warning };
     },
   };

@@ -19,7 +19,7 @@ export function Explorer({ total }: { total: NamedTotal }) {
   const state: Partial<Record<string, string>> = Object.fromEntries(route().query);
   const { from, to, q, field = fields[0], by = fields[0], window = windows[0], measure = measures[0]! } = state;
   const isListing = state.page !== undefined && by !== undefined;
-  const asked = {
+  const parameters = {
     from,
     to,
     by,
@@ -70,26 +70,26 @@ export function Explorer({ total }: { total: NamedTotal }) {
         {choice('Window', 'window', windows, window)}
         {choice('Group by', 'by', fields, by)}
         {choice('Measure', 'measure', measures, measure)}
-        <Download key={location.hash} total={total} asked={asked} />
+        <Download key={location.hash} total={total} asked={parameters} />
       </div>
       {isListing ? (
-        <AllGroups total={total} asked={asked} measure={measure} field={field} q={field && q} />
+        <AllGroups total={total} asked={parameters} measure={measure} field={field} q={field && q} />
       ) : (
         <div class="pair totals">
-          {(asked.window || (period && by)) && <Timeline total={total} asked={asked} measure={measure} />}
-          <TopTen total={total} asked={asked} measure={measure} field={field} q={field && q} />
+          {(parameters.window || (period && by)) && <Timeline total={total} asked={parameters} measure={measure} />}
+          <TopTen total={total} asked={parameters} measure={measure} field={field} q={field && q} />
         </div>
       )}
     </>
   );
 }
 
-const Timeline = ({ total, asked, measure }: Part) => (
-  <Card title={asked.window ? `${measure} by ${asked.window}` : measure}>
-    <Rows of={useQuery(total, { ...asked, by: undefined })}>
+const Timeline = ({ total, asked: parameters, measure }: Part) => (
+  <Card title={parameters.window ? `${measure} by ${parameters.window}` : measure}>
+    <Rows of={useQuery(total, { ...parameters, by: undefined })}>
       {({ rows }) =>
-        asked.window ? (
-          <OverTime rows={rows} measure={measure} every={asked.window as PeriodRule['every']} />
+        parameters.window ? (
+          <OverTime rows={rows} measure={measure} every={parameters.window as PeriodRule['every']} />
         ) : (
           <div class="over-time">
             <Headline rows={rows} measure={measure} />
@@ -121,11 +121,11 @@ function TopTen(props: Part & Search) {
 }
 
 /** Saves every row by window and group, with all measures. */
-function Download({ total, asked }: Omit<Part, 'measure'>) {
+function Download({ total, asked: parameters }: Omit<Part, 'measure'>) {
   const [state, setState] = useState<{ isBusy?: true; warning?: string | null; escapedCells?: number }>({});
   const save = async () => {
     setState({ isBusy: true });
-    const { rows, warning } = await queryTotal(total, asked);
+    const { rows, warning } = await queryTotal(total, parameters);
     if (rows.length === 0) throw new Error('no event matches');
     const { text, escapedCells } = csvOf(rows);
     const href = URL.createObjectURL(new Blob([text], { type: 'text/csv' }));

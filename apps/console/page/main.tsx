@@ -39,9 +39,9 @@ function App() {
 
 /** Any service can tell, so the console opens while others are down. */
 function whoAmI(): Promise<Identity> {
-  const orAsk = (service: 'fold-worker' | 'ingest') => (error: Refusal) =>
+  const orTry = (service: 'fold-worker' | 'ingest') => (error: Refusal) =>
     error.status === 401 ? Promise.reject(error) : get<Identity>(service, '/v1/caller');
-  return get<Identity>('relay', '/v1/caller').catch(orAsk('fold-worker')).catch(orAsk('ingest'));
+  return get<Identity>('relay', '/v1/caller').catch(orTry('fold-worker')).catch(orTry('ingest'));
 }
 
 /** How often an event of the window has happened. */

@@ -55,7 +55,7 @@ function useService(name: Service) {
 type Log = Pick<Summary, 'streams' | 'heads' | 'next'> & { readonly at?: string };
 
 /** On DynamoDB the relay's list costs reads for each stream. So it is read once, while the fold-worker is away. */
-async function askRelay(): Promise<Log> {
+async function readRelay(): Promise<Log> {
   const streams = list<StreamHead>('relay', '/v1/streams', 'streams', 'stream', { order: 'store' });
   const { items, next } = await streams.page(null, 10_000);
   const at = new Date().toLocaleTimeString('en-GB');
@@ -65,7 +65,7 @@ async function askRelay(): Promise<Log> {
 function useSystem() {
   const summary = useLoad(summaryOfAll, '', ({ streams }) => paced(Number(streams)));
   const isFoldAway = summary.error !== undefined;
-  const ofRelay = useLoad(async () => (isFoldAway ? askRelay().catch(() => null) : null), `${isFoldAway}`, null);
+  const ofRelay = useLoad(async () => (isFoldAway ? readRelay().catch(() => null) : null), `${isFoldAway}`, null);
   const log: Log | undefined = summary.value ?? ofRelay.value ?? undefined;
   return {
     ingest: useService('ingest'),

@@ -21,22 +21,26 @@ export type Search = { field: string | undefined; q: string | undefined };
 
 type Queried = QueryResponse<unknown> & { readonly asked: QueryParameters; readonly warning: string | null };
 
-export async function queryTotal({ stream, name }: NamedTotal, asked: QueryParameters): Promise<Queried> {
-  const place = withQuery(path`/v1/streams/${stream}/totals/${name}`, asked);
+export async function queryTotal({ stream, name }: NamedTotal, parameters: QueryParameters): Promise<Queried> {
+  const place = withQuery(path`/v1/streams/${stream}/totals/${name}`, parameters);
   const { body, warning } = await exchange<QueryResponse<unknown>>('GET', 'fold-worker', place);
-  return { ...body, asked, warning };
+  return { ...body, asked: parameters, warning };
 }
 
 /** Runs a query, and again after more of the stream was folded. If it has no rows, `otherwise` is run. */
-export function useQuery(total: NamedTotal, asked: QueryParameters, otherwise?: QueryParameters): Loading<Queried> {
+export function useQuery(
+  total: NamedTotal,
+  parameters: QueryParameters,
+  otherwise?: QueryParameters,
+): Loading<Queried> {
   const load = async () => {
-    const found = await queryTotal(total, asked);
+    const found = await queryTotal(total, parameters);
     return found.rows.length === 0 && otherwise ? queryTotal(total, otherwise) : found;
   };
   return useChanging(
     () => stampOf(total.stream),
     load,
-    jsonText(asked),
+    jsonText(parameters),
     ({ groups_read }) => paced(Number(groups_read) / 10),
   );
 }
@@ -45,11 +49,11 @@ export function useQuery(total: NamedTotal, asked: QueryParameters, otherwise?: 
  * Queries the groups with the highest measure. If no event has exactly the searched value, `rows` has all values that
  * contain it, whatever the limit, and `isPartial` is true.
  */
-export function useRanking({ total, asked, measure, field, q }: Part & Search, limit?: number) {
-  const ranked = { ...asked, window: undefined, order: `-${measure}` };
+export function useRanking({ total, asked: parameters, measure, field, q }: Part & Search, limit?: number) {
+  const ranked = { ...parameters, window: undefined, order: `-${measure}` };
   const unfiltered = q ? { ...ranked, by: field, where: undefined } : undefined;
   const found = useQuery(total, { ...ranked, limit: limit?.toString() }, unfiltered);
-  const { by, where } = found.value?.asked ?? asked;
+  const { by, where } = found.value?.asked ?? parameters;
   const part = q && !where ? q.toLowerCase() : null;
   const rows = found.value?.rows.filter((row) => !part || keysOf(row)[0]?.toLowerCase().includes(part)) ?? [];
   return { found, by, isPartial: part !== null, rows };
@@ -79,10 +83,10 @@ export function Total({ total, explorer }: { total: NamedTotal; explorer: string
   const [measure, choose] = useState(measuresOf(rule)[0]!);
   const [period, [by]] = [periodOf(rule), fieldsOf(rule)];
   const always = period && { window: period.every };
-  const asked = period
+  const parameters = period
     ? { ...always, from: recentFrom(period, Date.now()) }
     : { by, order: `-${measure}`, limit: '10' };
-  const found = useQuery(total, asked, always);
+  const found = useQuery(total, parameters, always);
   const from = found.value?.asked.from;
   const exploreFrom = period?.every === 'day' ? startOfLastTwoMonths(found.value?.rows ?? [], Date.now()) : from;
   return (

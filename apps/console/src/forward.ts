@@ -68,7 +68,7 @@ export async function forward(name: string, call: Call, settings: ConsoleSetting
   if (!service?.routes.test(`${call.method} ${call.path}`)) return refusal(404, 'the console does not use this route');
   if (!/^[\w-]*$/.test(call.tenant ?? '')) return refusal(400, 'a tenant has only letters, digits, _ and -');
   const signal = AbortSignal.timeout(CALL_MS_MAX);
-  const ask = (one: Call) =>
+  const send = (one: Call) =>
     exchange(new URL(settings[service.setting]), one, signal).catch(({ code, message }: NodeJS.ErrnoException) => {
       // The page retries after a 502, which would keep the fold-worker busy with a query that never finishes.
       if (signal.aborted && QUERY_ROUTE.test(one.path)) return refusal(422, SLOW_QUERY);
@@ -80,12 +80,12 @@ export async function forward(name: string, call: Call, settings: ConsoleSetting
   if (settings.TIDEMARK_AUTH === 'tokens' || settings.TIDEMARK_AUTH === 'jwt') {
     // This console serves other machines because the services check tokens. One that relies on loopback must stay
     // closed.
-    const caller = await ask({ method: 'GET', path: '/v1/caller', authorization: call.authorization });
+    const caller = await send({ method: 'GET', path: '/v1/caller', authorization: call.authorization });
     if (caller.status !== 200) return { ...caller, headers: { 'tidemark-outcome': 'not-done' } };
     if (!caller.body.startsWith('{"name":"'))
       return refusal(502, `${name} does not check tokens: give it the same TIDEMARK_AUTH as the console`);
   }
-  return ask(call);
+  return send(call);
 }
 
 /** Each call has its own connection, so that a load balancer shows the page all replicas in turn. */

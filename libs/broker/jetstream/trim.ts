@@ -127,9 +127,12 @@ export class Trimmer {
    * Asks until the consumers know every stored message, but only a few times: a message removed by hand leaves a gap
    * forever.
    */
-  async inStep(state: StreamState, ask: () => Promise<readonly ConsumerInfo[]>): Promise<readonly ConsumerInfo[]> {
+  async inStep(
+    state: StreamState,
+    readInfos: () => Promise<readonly ConsumerInfo[]>,
+  ): Promise<readonly ConsumerInfo[]> {
     for (let waitMs = 2; ; waitMs *= 2) {
-      const infos = await ask();
+      const infos = await readInfos();
       if (waitMs > LAG_MS_MAX || !infos.some((info) => lags(info, state))) return infos;
       await this.#session.sleeper.sleep(waitMs);
     }

@@ -39,7 +39,7 @@ export class PostgresBacklog implements BacklogWatch {
   readonly #ended: AbortSignal;
   /** The name of each queue, by the queue's id. */
   readonly #queueNames = new Map<number, string>();
-  readonly #asked = new Set<number>();
+  readonly #requested = new Set<number>();
 
   constructor(consumer: string, onMessage: (queueName: string) => void, options: BacklogOptions) {
     this.#consumer = Buffer.from(consumer);
@@ -70,14 +70,14 @@ export class PostgresBacklog implements BacklogWatch {
   readonly #hear = (queueId: number): void => {
     const queueName = this.#queueNames.get(queueId);
     if (queueName !== undefined) this.#onMessage(queueName);
-    else if (!this.#asked.has(queueId)) void this.#hearOfNew(queueId);
+    else if (!this.#requested.has(queueId)) void this.#hearOfNew(queueId);
   };
 
   async #hearOfNew(queueId: number): Promise<void> {
-    this.#asked.add(queueId);
+    this.#requested.add(queueId);
     const statement = { text: 'SELECT tenant FROM queue_queues WHERE id = $1', values: [queueId] };
     const [row] = await this.#options.connection.read<[Buffer]>(statement).catch(() => []);
-    this.#asked.delete(queueId);
+    this.#requested.delete(queueId);
     if (row === undefined) return;
     this.#queueNames.set(queueId, row[0].toString());
     this.#hear(queueId);

@@ -219,8 +219,8 @@ export class Meter {
 
   #waitAfterFailure(error: unknown, startMs: number): number {
     const { clock, random } = this.#world;
-    const askedMs = error instanceof ServiceError ? (error.retryAfterMs ?? 0) : 0;
-    const waitMs = Math.max(backoffMs(this.#failures++, BACKOFF, random), Math.min(askedMs, RETRY_AFTER_MS_MAX));
+    const retryAfterMs = error instanceof ServiceError ? (error.retryAfterMs ?? 0) : 0;
+    const waitMs = Math.max(backoffMs(this.#failures++, BACKOFF, random), Math.min(retryAfterMs, RETRY_AFTER_MS_MAX));
     const nowMs = clock.monotonic();
     if (this.#failures === 1 || nowMs - startMs < SLOW_FAILURE_MS) return waitMs;
     // An open request keeps a process alive. Meters whose requests hang begin them at the same moments, because

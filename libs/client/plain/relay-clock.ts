@@ -23,7 +23,7 @@ export class RelayClock {
   /** Asks once, and again after this device has slept or its clock was set. */
   async now(stream: string, options: CallOptions): Promise<number | null> {
     // The first request may have waited for the network.
-    for (let asked = 0; asked < 2 && !this.#isValid(); asked++) this.#reading = await this.#read(stream, options);
+    for (let attempt = 0; attempt < 2 && !this.#isValid(); attempt++) this.#reading = await this.#read(stream, options);
     const reading = this.#reading;
     if (reading?.relayMs == null) return null;
     return reading.relayMs + this.#service.world.clock.monotonic() - reading.monotonicMs;
@@ -38,10 +38,10 @@ export class RelayClock {
 
   async #read(stream: string, { signal }: CallOptions): Promise<Reading | null> {
     const { clock } = this.#service.world;
-    const askedAtMs = clock.now();
+    const requestedAtMs = clock.now();
     try {
       const date = await this.#service.call(pushRequest(stream, '', signal), dateIn);
-      if (Math.abs(clock.now() - askedAtMs) > DOUBT_MS) return null;
+      if (Math.abs(clock.now() - requestedAtMs) > DOUBT_MS) return null;
       return { relayMs: Number.isNaN(date) ? null : date, wallMs: clock.now(), monotonicMs: clock.monotonic() };
     } catch (error) {
       // A server may refuse a push only because it is empty.

@@ -43,9 +43,9 @@ export class JoinedReserves {
     this.#waiting.set(name, waiting);
     while (waiting.length > 0) {
       const calls = takeDistinct(waiting);
-      const asked = calls.flatMap(({ ids }) => ids);
+      const requested = calls.flatMap(({ ids }) => ids);
       try {
-        const claims = await this.#reserveDistinct(asked, terms);
+        const claims = await this.#reserveDistinct(requested, terms);
         for (const { ids, resolve } of calls) resolve(claims.splice(0, ids.length));
       } catch (thrown) {
         // Otherwise the last in a long line would wait for the timeouts of all calls before it.

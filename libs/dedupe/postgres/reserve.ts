@@ -12,7 +12,7 @@ export interface IdStoreOptions {
 }
 
 /** An id that has no answer yet. */
-interface Asked {
+interface RequestedId {
   readonly id: StoredId;
   readonly bytes: Buffer;
   /** The index at which its result belongs. */
@@ -21,7 +21,7 @@ interface Asked {
 
 /** Ids that somebody claimed or committed before, and that can be claimed again. */
 interface Freed {
-  readonly asked: Asked[];
+  readonly asked: RequestedId[];
   readonly claims: Set<bigint>;
   /** Null for a new event. */
   readonly occurrence: bigint | null;
@@ -68,8 +68,8 @@ class Reserve {
   }
 
   async run(ids: readonly StoredId[]): Promise<Claim[]> {
-    const asked = ids.map((id, place) => ({ id, place, bytes: idKey(id) }));
-    let open = asked.sort((a, b) => Buffer.compare(a.bytes, b.bytes));
+    const requested = ids.map((id, place) => ({ id, place, bytes: idKey(id) }));
+    let open = requested.sort((a, b) => Buffer.compare(a.bytes, b.bytes));
     try {
       for (let round = 0; open.length > 0 && round < ROUNDS_MAX; round++) open = await this.#round(open);
     } catch (thrown) {
@@ -81,20 +81,20 @@ class Reserve {
   }
 
   /** Returns the ids that are still open. */
-  async #round(asked: Asked[]): Promise<Asked[]> {
+  async #round(requested: RequestedId[]): Promise<RequestedId[]> {
     const { reserve, standing } = this.#options.statements();
     const statement = { text: reserve, keepsPlan: true };
-    const { claim, rows: results } = await this.#take<[number, bigint | null]>(statement, asked);
+    const { claim, rows: results } = await this.#take<[number, bigint | null]>(statement, requested);
     const [taken, occurrence] = results[0] ?? [0, null];
-    const isWhole = taken === asked.length;
+    const isWhole = taken === requested.length;
     const rows: IdStateRow[] = isWhole
-      ? asked.map((_, i) => [i + 1, 'claimed', claim, occurrence])
-      : await this.#look(standing, [keysOf(asked), claim, this.#terms[0]]);
+      ? requested.map((_, i) => [i + 1, 'claimed', claim, occurrence])
+      : await this.#look(standing, [keysOf(requested), claim, this.#terms[0]]);
     await this.#shorten(rows.flatMap(([, status, holder]) => (status === 'overlong' ? [holder] : [])));
-    const open = new Set(asked);
+    const open = new Set(requested);
     const freed = new Map<bigint | null, Freed>();
     for (const [nth, status, holder, event, fingerprint] of rows) {
-      const one = asked[nth - 1]!;
+      const one = requested[nth - 1]!;
       if (status === 'free') addFreed(freed, one, holder, event);
       else {
         open.delete(one);
@@ -123,19 +123,19 @@ class Reserve {
   }
 
   /** Returns the ids that were still free. */
-  async #takeOver({ asked, claims, occurrence }: Freed): Promise<Asked[]> {
+  async #takeOver({ asked: requested, claims, occurrence }: Freed): Promise<RequestedId[]> {
     const more = [[...claims], occurrence];
     const { takeOver } = this.#options.statements();
-    const { claim, rows } = await this.#take<[nth: number, occurrence: bigint]>({ text: takeOver }, asked, more);
+    const { claim, rows } = await this.#take<[nth: number, occurrence: bigint]>({ text: takeOver }, requested, more);
     return rows.map(([nth, event]) => {
-      const one = asked[nth - 1]!;
+      const one = requested[nth - 1]!;
       this.#setResult(one, 'claimed', `${claim}.${rows.length}`, event);
       return one;
     });
   }
 
   #setResult(
-    { id, place }: Asked,
+    { id, place }: RequestedId,
     status: Claim['status'],
     token: string,
     event: bigint | null,
@@ -150,14 +150,14 @@ class Reserve {
   /** Runs a statement that takes keys under a new claim. */
   async #take<Row extends unknown[]>(
     statement: Omit<Statement, 'values'>,
-    asked: readonly Asked[],
+    requested: readonly RequestedId[],
     more: readonly unknown[] = [],
   ) {
-    const fingerprints = asked.map(({ id }) => id.key.fingerprint ?? null);
+    const fingerprints = requested.map(({ id }) => id.key.fingerprint ?? null);
     for (;;) {
       const claim = newClaim(this.#options);
       this.#tried.push(claim);
-      const values = [keysOf(asked), claim, ...this.#terms, fingerprints, ...more];
+      const values = [keysOf(requested), claim, ...this.#terms, fingerprints, ...more];
       try {
         const [rows = []] = await this.#options.connection.write<Row>([{ ...statement, values }], CLAIMING);
         return { claim, rows };
@@ -173,10 +173,15 @@ class Reserve {
 export const isTaken = (thrown: unknown): boolean =>
   (asFault(thrown).cause as { readonly code?: unknown } | undefined)?.code === '23505';
 
-function addFreed(freed: Map<bigint | null, Freed>, asked: Asked, holder: bigint, occurrence: bigint | null): void {
+function addFreed(
+  freed: Map<bigint | null, Freed>,
+  requested: RequestedId,
+  holder: bigint,
+  occurrence: bigint | null,
+): void {
   const group = freed.get(occurrence) ?? { asked: [], claims: new Set<bigint>(), occurrence };
   freed.set(occurrence, group);
-  group.asked.push(asked);
+  group.asked.push(requested);
   group.claims.add(holder);
 }
 
@@ -185,7 +190,7 @@ export function retentionOrZero(retentionMs: number): number {
   return retentionMs > 0 && retentionMs <= Number.MAX_SAFE_INTEGER ? retentionMs : 0;
 }
 
-const keysOf = (asked: readonly Asked[]): Buffer => uuidArray(asked.map(({ bytes }) => bytes));
+const keysOf = (requested: readonly RequestedId[]): Buffer => uuidArray(requested.map(({ bytes }) => bytes));
 
 /** Milliseconds and 20 random bits. Two calls seldom make the same number; the database then refuses the second. */
 export function newClaim({ clock, random }: IdStoreOptions): bigint {

@@ -181,14 +181,14 @@ export class Keeper {
   async #turn(): Promise<void> {
     if (this.#isIdle()) return;
     const { table, clock } = this.#options;
-    const askedAtMs = clock.monotonic();
+    const requestedAtMs = clock.monotonic();
     const rows = await table.rows();
     this.#share.see(rows, clock.monotonic());
     await this.#discover(rows);
     const { followed } = this.#options.discovery;
     const control = controlOf(rows.get(CONTROL_KEY));
     if (followed !== null && control?.label === followed.label)
-      await this.#share.take(rows, control, followed, askedAtMs);
+      await this.#share.take(rows, control, followed, requestedAtMs);
   }
 
   /** Waits for the listing, but not for long: it continues in the background. */
@@ -250,8 +250,8 @@ class Share {
     this.#watch.see(others, readAtMs);
   }
 
-  /** `askedAtMs` is when reading the rows began. */
-  async take(rows: Rows, control: Control, followed: StreamListing, askedAtMs: number): Promise<void> {
+  /** `requestedAtMs` is when reading the rows began. */
+  async take(rows: Rows, control: Control, followed: StreamListing, requestedAtMs: number): Promise<void> {
     const { leases, holdShard, holdSegment, reachability } = this.#options;
     const shards = shardRows(rows, followed.label);
     const readable = [...shards.values()].filter((row) => isReadable(row, followed.listing, shards));
@@ -262,26 +262,26 @@ class Share {
     if (reachability.fault === null)
       await this.#takeShare(
         readable.map((row) => ({ seen: row, next: row })),
-        askedAtMs,
+        requestedAtMs,
         (row, atMs) => holdShard(row, atMs, followed),
       );
     const due = dueSegments(control, rows).map(({ key, row, state }) => {
       const checkpoint = segmentText(state);
       return { seen: row, next: row === null ? freshRow(key, checkpoint) : { ...row, checkpoint } };
     });
-    await this.#takeShare(due, askedAtMs, holdSegment);
+    await this.#takeShare(due, requestedAtMs, holdSegment);
   }
 
   async #takeShare(
     rows: readonly { readonly seen: LeaseRow | null; readonly next: LeaseRow }[],
-    askedAtMs: number,
+    requestedAtMs: number,
     make: (row: LeaseRow, atMs: number) => ActiveLease,
   ): Promise<void> {
     const { me, leases, random } = this.#options;
     const byKey = new Map(rows.map((row) => [row.next.key, row]));
     const { take, steal } = planLeases(
       me,
-      shuffled([...byKey.values()], random).map(({ next }) => this.#seen(next, askedAtMs)),
+      shuffled([...byKey.values()], random).map(({ next }) => this.#seen(next, requestedAtMs)),
     );
     const wanted = steal === null ? take : [...take, steal];
     await mapConcurrent(wanted, TAKES_MAX, async (key) => {
@@ -292,15 +292,15 @@ class Share {
     });
   }
 
-  #seen({ key, owner }: LeaseRow, askedAtMs: number): SeenLease {
+  #seen({ key, owner }: LeaseRow, requestedAtMs: number): SeenLease {
     const { me, leases, leaseMs } = this.#options;
     // The answer to an earlier take was lost: no other worker uses this name.
     const isForgotten = owner === me && !leases.held.has(key);
     return {
       key,
       owner: isForgotten ? null : owner,
-      isExpired: this.#watch.unchangedMs(key, askedAtMs) >= leaseMs,
-      isSettled: this.#watch.sameOwnerMs(key, askedAtMs) >= leaseMs,
+      isExpired: this.#watch.unchangedMs(key, requestedAtMs) >= leaseMs,
+      isSettled: this.#watch.sameOwnerMs(key, requestedAtMs) >= leaseMs,
     };
   }
 }

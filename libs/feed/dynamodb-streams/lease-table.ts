@@ -147,8 +147,8 @@ export function controlOf(row: LeaseRow | undefined): Control | null {
   return row === undefined ? null : (parsed(row) as Control);
 }
 
-export function otherTable(name: string, followed: string, asked: string): string {
-  return `the fold "${name}" follows the table "${followed}", not "${asked}": set another FOLD_NAME for this one, or after a restore an empty FOLD_LEASES_TABLE`;
+export function otherTable(name: string, followed: string, requested: string): string {
+  return `the fold "${name}" follows the table "${followed}", not "${requested}": set another FOLD_NAME for this one, or after a restore an empty FOLD_LEASES_TABLE`;
 }
 
 export function controlRow(seen: LeaseRow | undefined, control: Control): LeaseRow {

@@ -198,9 +198,9 @@ function stateOf(other: StreamEpochFacts, ours: TableFacts): StreamState {
     if (build === null || haveSameTotals(build, target)) return 'unchanged';
   }
 
-  const asked = { revisions: ours.wanted.next(stream, shown.revisions) };
-  if (revisionOf(asked) === revision && haveSameTotals(asked, target)) return 'behind';
-  return revisionOf(asked) > revision ? 'behind' : 'unasked';
+  const requested = { revisions: ours.wanted.next(stream, shown.revisions) };
+  if (revisionOf(requested) === revision && haveSameTotals(requested, target)) return 'behind';
+  return revisionOf(requested) > revision ? 'behind' : 'unasked';
 }
 
 /** Whether the stream is about to make a confirmed removal, which needs no ops. */

@@ -35,18 +35,18 @@ const CALL_MS = 250;
  * reads, subscribers get a reset, and no document of an op that the log still has is ever missing (ERA-2). Each step is
  * found again from the stores: after a crash, call it again.
  *
- * `asked` has the stream, and then its partitions, each with the floor of its log, which says that ops above it came
- * after the erasure. If that is null, the log must have no op. Throws `conflict`, before anything is changed, if a log
- * was not erased like that.
+ * `requested` has the stream, and then its partitions, each with the floor of its log, which says that ops above it
+ * came after the erasure. If that is null, the log must have no op. Throws `conflict`, before anything is changed, if a
+ * log was not erased like that.
  */
 export async function eraseView(
   options: EraseViewOptions,
-  asked: ReadonlyMap<string, bigint | null>,
+  requested: ReadonlyMap<string, bigint | null>,
 ): Promise<ViewErasure> {
   const { views, rebuilds, clock, worker } = options;
   const floors = new Map<string, bigint>();
-  const isErased = [...asked.values()].some(Boolean);
-  for (const [stream, seq] of asked) floors.set(stream, await erasureOfLog(options, stream, seq, isErased));
+  const isErased = [...requested.values()].some(Boolean);
+  for (const [stream, seq] of requested) floors.set(stream, await erasureOfLog(options, stream, seq, isErased));
   const [through = 0n] = floors.values();
   let isShown = true;
   for (const [stream, floor] of floors) {
@@ -71,20 +71,20 @@ export async function eraseView(
 async function erasureOfLog(
   { opStore, views }: EraseViewOptions,
   stream: string,
-  asked: bigint | null,
+  requested: bigint | null,
   isErased: boolean,
 ): Promise<bigint> {
   const refusal = (reason: string) =>
     new Fault('conflict', `the documents of stream ${JSON.stringify(stream)} were not erased: ${reason}`);
   const shown = await views.mark(stream);
   const floor = await opStore.floor(stream);
-  if (asked !== null && asked !== floor)
+  if (requested !== null && requested !== floor)
     throw refusal(
-      `its log is erased through seq ${floor}, not ${asked}; run tidemark erase without --documents-only, which also erases all later events`,
+      `its log is erased through seq ${floor}, not ${requested}; run tidemark erase without --documents-only, which also erases all later events`,
     );
   // A stream that was empty at the erasure of its table has no record of it, and may have newer ops.
   if (isErased && floor === 0n) return floor;
-  if ((asked === null || floor === 0n) && (await opStore.readAhead(stream, floor, 1)).length > 0)
+  if ((requested === null || floor === 0n) && (await opStore.readAhead(stream, floor, 1)).length > 0)
     throw refusal('its log has ops; erase the log first, or run tidemark erase, which does both');
   if (shown === null) return floor;
   if (shown.watermark.foldedThrough > (await opStore.head(stream)))

@@ -304,7 +304,7 @@ export class FoldOperator {
    * Deletes what the erased ops of the stream have left in the views; see eraseView. `last`: of its last erasure. For
    * its partitions a seq means `last` too (PAR-8).
    */
-  async erase(name: string, asked: bigint | 'last' | null): Promise<ViewErasure> {
+  async erase(name: string, requested: bigint | 'last' | null): Promise<ViewErasure> {
     const { timelines, worker } = this.#options;
     const table = await worker.partitions.layouts.tableOfPart(name);
     if (table !== null)
@@ -312,7 +312,7 @@ export class FoldOperator {
     const floors = new Map<string, bigint | null>();
     for (const stream of await this.#streamsOf(name)) {
       await worker.partitions.review(stream);
-      const seq = asked === null || stream === name ? asked : 'last';
+      const seq = requested === null || stream === name ? requested : 'last';
       floors.set(stream, seq === 'last' ? ((await timelines?.erasure?.(stream))?.erasedThrough ?? 0n) : seq);
     }
     // The erasure removes what has kept the table from following its file.

@@ -82,7 +82,7 @@ export function untilSealed(consumers: ConsumerStore, transfer: Pick<LogTransfer
     list: (after, limit) => read(consumers.list(after, limit)),
     save: (consumer, replaces) => write(() => consumers.save(consumer, replaces)),
     remove: (consumer) => write(() => consumers.remove(consumer)),
-    renewRelay: (...asked) => consumers.renewRelay(...asked),
+    renewRelay: (...args) => consumers.renewRelay(...args),
     relays: () => consumers.relays(),
   };
 }

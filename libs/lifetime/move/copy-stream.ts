@@ -79,8 +79,8 @@ export async function* pagesOf(
 ): AsyncGenerator<SequencedOp[], undefined> {
   const { opStore: database, lifetime } = source;
   for (let at = after; at < through;) {
-    const asked = [stream, at, PAGE_OPS, PAGE_BYTES] as const;
-    const page = await (isSealed ? database.readAhead(...asked) : provedPage({ database, lifetime }, ...asked));
+    const args = [stream, at, PAGE_OPS, PAGE_BYTES] as const;
+    const page = await (isSealed ? database.readAhead(...args) : provedPage({ database, lifetime }, ...args));
     const ops = page.filter(({ seq }) => seq <= through).map(readable);
     if (ops.length === 0) return;
     yield ops;

@@ -38,20 +38,20 @@ export function wholeLog(options: LifetimeOptions): OpStore {
   const { database, lifetime } = options;
   const pages = new Pages(options);
   const claim = sharedClaim(options);
-  const read: OpStore['read'] = (...asked) => pages.read(asked, () => database.read(...asked));
-  const readAhead: OpStore['readAhead'] = (...asked) =>
+  const read: OpStore['read'] = (...args) => pages.read(args, () => database.read(...args));
+  const readAhead: OpStore['readAhead'] = (...args) =>
     pages
-      .read(asked, async () => pageOf(await database.readAhead(...asked), asked))
+      .read(args, async () => pageOf(await database.readAhead(...args), args))
       .then(({ ops }) => ops)
       .catch((thrown: unknown) => {
-        if (thrown instanceof Gone) return readAhead(asked[0], thrown.floor, asked[2], asked[3]);
+        if (thrown instanceof Gone) return readAhead(args[0], thrown.floor, args[2], args[3]);
         throw thrown;
       });
   return {
     ...database,
     read,
     readAhead,
-    readEncoded: async (...asked) => (await pages.encoded(asked)) ?? database.readEncoded?.(...asked) ?? null,
+    readEncoded: async (...args) => (await pages.encoded(args)) ?? database.readEncoded?.(...args) ?? null,
     async burnedThrough(stream, after) {
       const through = await database.burnedThrough(stream, after);
       const [next] = (through > after && (await pages.archived([stream, after, 1]))) || [];
@@ -75,14 +75,14 @@ export function wholeLog(options: LifetimeOptions): OpStore {
   };
 }
 
-type Asked = Parameters<OpStore['read']>;
+type ReadArgs = Parameters<OpStore['read']>;
 
 interface Page<T> {
   readonly ops: readonly T[];
   readonly next: bigint;
 }
 
-const pageOf = <T extends SeenOp>(ops: readonly T[], [, after]: Asked): Page<T> => ({
+const pageOf = <T extends SeenOp>(ops: readonly T[], [, after]: ReadArgs): Page<T> => ({
   ops,
   next: ops.at(-1)?.seq ?? after,
 });
@@ -105,21 +105,21 @@ class Pages {
    * The floor is read after the page: a cut between the two would otherwise look like burned seqs. The newest op is
    * never cut, so an empty page is right.
    */
-  async read<T extends SeenOp>(asked: Asked, stored: () => Promise<Page<T>>): Promise<Page<T | SequencedOp>> {
-    const [stream, after, limit] = asked;
+  async read<T extends SeenOp>(args: ReadArgs, stored: () => Promise<Page<T>>): Promise<Page<T | SequencedOp>> {
+    const [stream, after, limit] = args;
     const from = after > 0n ? after : 0n;
-    const early = limit > 0 && from < (this.#floors.get(stream) ?? 0n) && (await this.archived(asked));
-    if (early) return pageOf(early, asked);
+    const early = limit > 0 && from < (this.#floors.get(stream) ?? 0n) && (await this.archived(args));
+    if (early) return pageOf(early, args);
     let page: Page<T>;
     try {
       page = await stored();
     } catch (thrown) {
-      const below = asFault(thrown).code === 'corrupt' && (await this.archived(asked));
-      if (below) return pageOf(below, asked);
+      const below = asFault(thrown).code === 'corrupt' && (await this.archived(args));
+      if (below) return pageOf(below, args);
       throw thrown;
     }
-    const cut = page.next - from > page.ops.length && (await this.archived(asked));
-    return cut ? pageOf(cut, asked) : page;
+    const cut = page.next - from > page.ops.length && (await this.archived(args));
+    return cut ? pageOf(cut, args) : page;
   }
 
   /**
@@ -127,7 +127,7 @@ class Pages {
    * through further segments and into the database, because a client may take a short page for the end of the stream.
    * If continuing fails, the reader gets the fault with its next page.
    */
-  async archived([stream, after, limit, bytesMax = PULL_PAGE_BYTES_MAX]: Asked): Promise<SequencedOp[] | null> {
+  async archived([stream, after, limit, bytesMax = PULL_PAGE_BYTES_MAX]: ReadArgs): Promise<SequencedOp[] | null> {
     const life = await this.#options.lifetime.stream(stream);
     const from = highest(after, life.erasedThrough);
     if (from >= life.floor) return null;
@@ -156,7 +156,7 @@ class Pages {
   }
 
   /** The fast path for a reader below a known floor: returns the page without decoding its ops. */
-  async encoded([stream, after, limit, bytesMax = PULL_PAGE_BYTES_MAX]: Asked): Promise<EncodedPage | null> {
+  async encoded([stream, after, limit, bytesMax = PULL_PAGE_BYTES_MAX]: ReadArgs): Promise<EncodedPage | null> {
     if (after < 0n || after >= (this.#floors.get(stream) ?? 0n)) return null;
     const life = await this.#options.lifetime.stream(stream);
     if (after < highest(life.erasedThrough, life.ruleDeletedThrough) || after >= life.floor) return null;
@@ -172,8 +172,8 @@ class Pages {
     return this.#cache.get(stream, segment);
   }
 
-  async #following(asked: Asked): Promise<Iterable<SequencedOp>> {
-    const { ops } = await this.#options.database.read(...asked);
-    return (await this.#options.lifetime.stream(asked[0])).floor <= asked[1] ? ops : [];
+  async #following(args: ReadArgs): Promise<Iterable<SequencedOp>> {
+    const { ops } = await this.#options.database.read(...args);
+    return (await this.#options.lifetime.stream(args[0])).floor <= args[1] ? ops : [];
   }
 }

@@ -40,8 +40,8 @@ export function eventLogs(options: LifetimeOptions, log: OpStore, timelines: Tim
       return state !== null && state.unrecovered !== null && (state.run > 0 || options.archive !== null);
     },
     // The intake only looks for the newest events, and must not wait for an unreachable archive.
-    readAhead: (...asked) => log.readAhead(...asked).catch(() => database.readAhead(...asked)),
-    readOriginals: (...asked) => readOriginals(log, lifetime, ...asked),
+    readAhead: (...args) => log.readAhead(...args).catch(() => database.readAhead(...args)),
+    readOriginals: (...args) => readOriginals(log, lifetime, ...args),
     floor: async (stream) => (await database.floor(stream)) || (await lifetime.stream(stream)).floor,
   };
   const replayLog: RestorableLog = {

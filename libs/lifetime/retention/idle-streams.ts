@@ -28,17 +28,17 @@ export async function withoutIdle(options: CutOptions, page: readonly RuledStrea
   const readings = new Map<string, Readings>();
   const stepOf = (stream: string) =>
     firstStep(options, ruled.get(stream)!, lives.get(stream)!, readings.get(stream), nowMs);
-  const asking = (...wanted: (keyof Readings)[]) =>
+  const needing = (...wanted: (keyof Readings)[]) =>
     page.filter(({ stream }) => {
       const step = stepOf(stream);
       return step.kind === 'read' && wanted.includes(step.what);
     });
 
-  const listing = asking('oldest').map(({ stream }) => ({ stream, after: lives.get(stream)!.floor }));
+  const listing = needing('oldest').map(({ stream }) => ({ stream, after: lives.get(stream)!.floor }));
   const oldest: (Segment | null)[] = await options.lifetime.segmentsAbove(listing);
   for (const [nth, { stream }] of listing.entries()) readings.set(stream, { oldest: oldest[nth] ?? null });
 
-  const ends = asking('agedDraft', 'longestDraft');
+  const ends = needing('agedDraft', 'longestDraft');
   const ranges = ends.map(({ stream, head }) => ({ stream, after: lives.get(stream)!.listed, through: head - 1n }));
   const steps = new Map<string, CutStep>();
   for await (const { stream, after, ops } of shortRanges(options, ranges)) {

@@ -202,8 +202,8 @@ export const archiveCases: readonly LifetimeCase[] = [
       await rig.retain({});
       // With the state of the log at hand, all erasures ask for their claim before the first one goes on.
       const log = await rig.parts.lifetime.log();
-      let isAsking = false;
-      const lifetime = { ...rig.parts.lifetime, log: async () => (isAsking ? log : rig.parts.lifetime.log()) };
+      let isRequesting = false;
+      const lifetime = { ...rig.parts.lifetime, log: async () => (isRequesting ? log : rig.parts.lifetime.log()) };
       const database = { ...rig.parts.database, assertErasable: async () => {} };
       const { erase } = wholeLog({ ...rig.parts, database, lifetime });
       const put = rig.archive.put.bind(rig.archive);
@@ -211,10 +211,10 @@ export const archiveCases: readonly LifetimeCase[] = [
       let others: Promise<bigint>[] = [];
       rig.archive.put = async (name, bytes) => {
         if (name !== MARKER || ++markers > 1) return put(name, bytes);
-        isAsking = true;
+        isRequesting = true;
         others = streams.slice(1).map((stream) => erase(stream));
         await database.head('a');
-        isAsking = false;
+        isRequesting = false;
         throw new Fault('unavailable', 'throttled');
       };
       await expect(erase('a')).rejects.toMatchObject({ code: 'unavailable', outcome: 'not-done' });

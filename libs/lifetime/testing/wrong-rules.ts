@@ -54,9 +54,9 @@ export const wrongRules: Readonly<Record<string, WrongRule>> = {
   }),
   'reads the floor before the page': ({ database, lifetime }) => {
     const before: StreamLifetime[] = [];
-    const read: typeof database.read = async (...asked) => {
-      const [life, page] = [await lifetime.stream(asked[0]), await database.read(...asked)];
-      if (page.next - asked[1] > page.ops.length) before.push(life);
+    const read: typeof database.read = async (...args) => {
+      const [life, page] = [await lifetime.stream(args[0]), await database.read(...args)];
+      if (page.next - args[1] > page.ops.length) before.push(life);
       return page;
     };
     return {
@@ -65,10 +65,10 @@ export const wrongRules: Readonly<Record<string, WrongRule>> = {
     };
   },
   'cuts the newest op': ({ database, lifetime }) => ({
-    lifetime: { ...lifetime, lastOp: async (...asked) => (await lifetime.lastOp(...asked)) + 1n },
+    lifetime: { ...lifetime, lastOp: async (...args) => (await lifetime.lastOp(...args)) + 1n },
     database: {
       ...database,
-      streams: async (...asked) => (await database.streams(...asked)).map((one) => ({ ...one, head: one.head + 1n })),
+      streams: async (...args) => (await database.streams(...args)).map((one) => ({ ...one, head: one.head + 1n })),
     },
   }),
   'lists without comparing the end of the list': blind((_, { list }) => list),

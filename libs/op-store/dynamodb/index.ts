@@ -130,9 +130,9 @@ export function dynamoMoves(
   return {
     transfer: new DynamoTransfer({ ...options, table, registryTable, lifetime }),
     prefixRegistry: {
-      async register(...asked) {
+      async register(...args) {
         await lifetime.state.assertUnmoved();
-        return prefixes.register(...asked);
+        return prefixes.register(...args);
       },
     },
   };

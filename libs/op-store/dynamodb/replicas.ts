@@ -54,15 +54,15 @@ export function dynamodbPrefixRegistry(
 ): PrefixRegistry {
   const { clock } = options;
   return {
-    async register(stream, asked, replicaUuid) {
-      assertStorable(stream, { prefix: asked, replica_uuid: replicaUuid });
+    async register(stream, requested, replicaUuid) {
+      assertStorable(stream, { prefix: requested, replica_uuid: replicaUuid });
       const endsAtMs = clock.monotonic() + REGISTER_BUDGET_MS;
       const known = await ownedPrefix(options, stream, replicaUuid);
-      if (known !== null) return registration(asked, known);
-      for (const prefix of prefixesFor(asked, replicaUuid, candidatesMax)) {
+      if (known !== null) return registration(requested, known);
+      for (const prefix of prefixesFor(requested, replicaUuid, candidatesMax)) {
         if (clock.monotonic() >= endsAtMs) throw overBudget();
         const owned = await claim(options, stream, prefix, replicaUuid);
-        if (owned !== null) return registration(asked, owned);
+        if (owned !== null) return registration(requested, owned);
       }
       throw prefixesExhausted(candidatesMax);
     },

@@ -109,8 +109,8 @@ export class DynamoTransfer implements LogTransfer {
   async *#registered(): AsyncGenerator<string[]> {
     const { table, registryTable: TableName } = this.#options;
     const pages = paginate(async (from) => {
-      const asked = { TableName, ProjectionExpression: 'stream_id', ConsistentRead: true, Limit: PAGE_ITEMS };
-      const page = await table.client.send(new ScanCommand({ ...asked, ExclusiveStartKey: from })).catch((thrown) => {
+      const request = { TableName, ProjectionExpression: 'stream_id', ConsistentRead: true, Limit: PAGE_ITEMS };
+      const page = await table.client.send(new ScanCommand({ ...request, ExclusiveStartKey: from })).catch((thrown) => {
         throw mapError(thrown, TableName);
       });
       const streams = new Set(page.Items?.map((item) => item['stream_id']!.S!));

@@ -122,7 +122,7 @@ class MissedAppends {
   /** Changes before it have been reported. */
   #position: string;
   #isReporting = false;
-  #isAskedAgain = false;
+  #isRequestedAgain = false;
   #isStopped = false;
 
   constructor(connection: PostgresConnection, onAppend: (stream: string) => void, from: string) {
@@ -132,7 +132,7 @@ class MissedAppends {
   }
 
   report(): void {
-    this.#isAskedAgain = true;
+    this.#isRequestedAgain = true;
     if (!this.#isReporting) void this.#reportAll();
   }
 
@@ -142,8 +142,8 @@ class MissedAppends {
 
   async #reportAll(): Promise<void> {
     this.#isReporting = true;
-    while (this.#isAskedAgain && !this.#isStopped) {
-      this.#isAskedAgain = false;
+    while (this.#isRequestedAgain && !this.#isStopped) {
+      this.#isRequestedAgain = false;
       // After an error polling finds them.
       await this.#reportPages().catch(() => {});
     }

@@ -17,23 +17,23 @@ export const ABOVE = `
   ) summed
   WHERE upto <= $4 OR upto = bytes ORDER BY seq`;
 
-type Asked = [stream: string, after: bigint, limit: number, bytesMax: number];
+type ReadArgs = [stream: string, after: bigint, limit: number, bytesMax: number];
 
 /**
  * The page is read with one statement, and so from one snapshot. A seq that is missing below its last op was never
  * assigned to an op.
  */
-export async function read(connection: PostgresConnection, ...asked: Asked): Promise<ReadPage> {
-  const [stream, after] = asked;
-  const ops = (await rowsAbove(connection, asked)).map((row) => toSequencedOp(stream, row));
+export async function read(connection: PostgresConnection, ...args: ReadArgs): Promise<ReadPage> {
+  const [stream, after] = args;
+  const ops = (await rowsAbove(connection, args)).map((row) => toSequencedOp(stream, row));
   return { ops, next: ops.at(-1)?.seq ?? after };
 }
 
-export async function readAhead(connection: PostgresConnection, ...asked: Asked): Promise<SeenOp[]> {
-  return (await rowsAbove(connection, asked)).map((row) => seen(row[0], () => toSequencedOp(asked[0], row)));
+export async function readAhead(connection: PostgresConnection, ...args: ReadArgs): Promise<SeenOp[]> {
+  return (await rowsAbove(connection, args)).map((row) => seen(row[0], () => toSequencedOp(args[0], row)));
 }
 
-function rowsAbove(connection: PostgresConnection, [stream, after, limit, bytesMax]: Asked): Promise<OpRow[]> {
+function rowsAbove(connection: PostgresConnection, [stream, after, limit, bytesMax]: ReadArgs): Promise<OpRow[]> {
   const values = [stream, after > 0n ? after : 0n, Math.max(limit, 0), bytesMax];
   return connection.read<OpRow>({ text: ABOVE, values, keepsPlan: true });
 }

@@ -91,7 +91,7 @@ export function sqliteOpStore(connection: SqliteConnection, clock: Clock, pacer?
     appendIf: (stream, ops, expected) => appendIf(connection, stream, ops, expected),
     read: (stream, after, limit, bytesMax = PULL_PAGE_BYTES_MAX) =>
       read((log) => log.page(stream, after, limit, bytesMax)),
-    readEncoded: (...asked) => read((log) => log.readEncoded(...asked)),
+    readEncoded: (...args) => read((log) => log.readEncoded(...args)),
     readAhead: (stream, after, limit, bytesMax = PULL_PAGE_BYTES_MAX) =>
       read((log) => log.ahead(stream, after, limit, bytesMax)),
     burnedThrough: (stream, after) => read((log) => log.burnedThrough(stream, after)),

@@ -22,7 +22,7 @@ export class Pacer {
   readonly #clock: Clock;
   #last: { readonly rowid: bigint; readonly atMs: number } | undefined;
   #credit = 0;
-  #askedAtMs = -Infinity;
+  #calledAtMs = -Infinity;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -34,17 +34,17 @@ export class Pacer {
     // An erasure may lower the rowid.
     const appended = Math.max(Number(rowid - (this.#last?.rowid ?? rowid)), 0);
     if (this.#last?.rowid !== rowid) this.#last = { rowid, atMs: nowMs };
-    const creditMax = nowMs - this.#askedAtMs < PAUSE_MS ? CREDIT_OPS_MAX : STEP_OPS_MAX;
+    const creditMax = nowMs - this.#calledAtMs < PAUSE_MS ? CREDIT_OPS_MAX : STEP_OPS_MAX;
     const credit = Math.min(this.#credit + STEPS_PER_OP * appended, creditMax);
     const ops = Math.min(credit, STEP_OPS_MAX);
-    [this.#credit, this.#askedAtMs] = [credit - ops, nowMs];
+    [this.#credit, this.#calledAtMs] = [credit - ops, nowMs];
     return { ops: nowMs - this.#last.atMs >= QUIET_MS ? STEP_OPS_MAX : ops, isBehind: credit > ops };
   }
 
   /** Waits after an append of so many ops while a running cut is far behind. */
   async giveWay(ops: number, sleep: (ms: number) => Promise<void>): Promise<void> {
     for (let left = ops; left >= WAIT_OPS; left -= WAIT_OPS) {
-      if (this.#credit < CREDIT_OPS_MAX / 2 || this.#clock.monotonic() - this.#askedAtMs >= STALLED_MS) return;
+      if (this.#credit < CREDIT_OPS_MAX / 2 || this.#clock.monotonic() - this.#calledAtMs >= STALLED_MS) return;
       await sleep(WAIT_MS);
     }
   }

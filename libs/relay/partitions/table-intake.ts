@@ -38,7 +38,7 @@ export class TableIntake {
   readonly #consumer: Pick<QueueConsumer, 'deadLetter' | 'nak'>;
   readonly #options: TableIntakeOptions;
   readonly #streams = new Map<string, StreamIntake>();
-  #askAtMs = -Infinity;
+  #requestAtMs = -Infinity;
 
   constructor(topic: Topic, consumer: Pick<QueueConsumer, 'deadLetter' | 'nak'>, options: TableIntakeOptions) {
     this.#topic = topic;
@@ -89,14 +89,14 @@ export class TableIntake {
     const layout = await this.#options.router.layoutOf(this.#table);
     const queue = parsePartitionName(this.#topic.queueName);
     if (layout !== null || queue === null) return layout ?? 'none';
-    if (this.#options.clock.monotonic() >= this.#askAtMs) await this.#askForSplit(queue.partitions);
+    if (this.#options.clock.monotonic() >= this.#requestAtMs) await this.#requestSplit(queue.partitions);
     return null;
   }
 
-  async #askForSplit(partitions: number): Promise<void> {
+  async #requestSplit(partitions: number): Promise<void> {
     const { router, broker, clock, log } = this.#options;
     const obstacle = await router.obstacleTo(this.#table, partitions);
-    this.#askAtMs = clock.monotonic() + MARKER_EVERY_MS;
+    this.#requestAtMs = clock.monotonic() + MARKER_EVERY_MS;
     if ((await router.layoutOf(this.#table)) !== null) return;
     if (obstacle !== null) return router.noteRefusal(this.#table, obstacle);
     const topic = { ...this.#topic, queueName: tenantOfQueue(this.#topic.queueName) };

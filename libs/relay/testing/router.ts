@@ -6,12 +6,12 @@ import { Router, type RouterOptions } from '../partitions/router.ts';
 /** What a router needs of a log that is never cut or restored. */
 export function routedLog(log: OpStore): RouterOptions['opStore'] {
   return {
-    append: (...asked) => log.append(...asked),
+    append: (...args) => log.append(...args),
     head: (stream) => log.head(stream),
     ends: (streams) => log.ends(streams),
-    read: (...asked) => log.read(...asked),
-    readAhead: (...asked) => log.readAhead(...asked),
-    seqOf: (...asked) => log.seqOf(...asked),
+    read: (...args) => log.read(...args),
+    readAhead: (...args) => log.readAhead(...args),
+    seqOf: (...args) => log.seqOf(...args),
     base: () => 0n,
     seqsOfEvents: (stream, ops) => Promise.all(ops.map(({ opId }) => log.seqOf(stream, opId))),
     awaitsRecovery: async () => false,

@@ -1,6 +1,6 @@
 import type { Runtime } from '@tidemark/kernel';
 import type { ParkedBatch } from '@tidemark/op-store';
-import { askedPauseMs, isAccepted, isRefusal, pauseMs, type Reply } from './settle.ts';
+import { requestedPauseMs, isAccepted, isRefusal, pauseMs, type Reply } from './settle.ts';
 
 interface Schedule {
   /** On the monotonic clock. */
@@ -67,7 +67,7 @@ export class ParkedRetries {
     if (isAccepted(reply) || isRefusal(reply)) this.#outages = 0;
     else {
       this.#outages++;
-      this.#postpone(askedPauseMs(reply, clock.now()) ?? pauseMs(Math.min(this.#outages, OUTAGES_MAX), random));
+      this.#postpone(requestedPauseMs(reply, clock.now()) ?? pauseMs(Math.min(this.#outages, OUTAGES_MAX), random));
     }
   }
 

@@ -9,7 +9,7 @@ import type { Op } from '@tidemark/wire';
 import { Consumers } from '../consumers/consumers.ts';
 import { TableConsumers } from '../consumers/table-consumers.ts';
 import type { Webhook } from './entry.ts';
-import { askedPauseMs, pauseMs, type Reply } from './settle.ts';
+import { requestedPauseMs, pauseMs, type Reply } from './settle.ts';
 import { Webhooks } from './webhooks.ts';
 
 const LIMITS = { ops: 2, bytes: 1024 * 1024 };
@@ -142,7 +142,7 @@ test('waits double up to five minutes, and Retry-After counts from a second to a
   expect([1, 2, 9, 10, 5000].map((nth) => pauseMs(nth, random(0)))).toEqual([1000, 2000, 256_000, 300_000, 300_000]);
   expect(pauseMs(1, random(1))).toBe(500);
   const headers = ['0', '7', '9'.repeat(400), 'Thu, 01 Jan 1970 00:00:09 GMT', '-1', 'soon GMT', undefined];
-  const asked = headers.map((header) => askedPauseMs(status(429, header), 0));
+  const asked = headers.map((header) => requestedPauseMs(status(429, header), 0));
   expect(asked).toEqual([1000, 7000, 3_600_000, 9000, null, null, null]);
 });
 

@@ -174,8 +174,8 @@ export function guardOf({
     const { caller } = verdict;
     // Everybody may know their own rights.
     if (route === '/v1/caller') return { kind: 'passed', caller };
-    const asked = route === '/metrics' ? OBSERVE_ALL : access(routeRequest(request, route));
-    const need = asked && (await onTable(asked, layouts));
+    const required = route === '/metrics' ? OBSERVE_ALL : access(routeRequest(request, route));
+    const need = required && (await onTable(required, layouts));
     if (need !== undefined && mayDo(caller.grants, need)) return { kind: 'passed', caller };
     const lack = need === undefined ? 'nobody may use this route' : noGrantFor(need);
     return { kind: 'lacking', caller, lack };

@@ -100,7 +100,7 @@ const hasBody = ({ headers }: FastifyRequest): boolean => 'content-length' in he
 const continued = new WeakSet<IncomingMessage>();
 
 /** Sends 100 Continue to a client that waits for it before it sends the body (`Expect: 100-continue`). */
-export function askForBody({ raw }: FastifyRequest, reply: FastifyReply): void {
+export function requestBody({ raw }: FastifyRequest, reply: FastifyReply): void {
   if (!waitsToSend(raw)) return;
   reply.raw.writeContinue();
   continued.add(raw);

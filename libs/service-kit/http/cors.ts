@@ -63,8 +63,8 @@ export function preflightResponse(
   routes: Routes,
   { method, headers }: FastifyRequest,
 ): HttpResponse | undefined {
-  const asked = method === 'OPTIONS' && headers['access-control-request-method'] !== undefined;
-  if (!asked || !isAllowedOrigin(origins, headers.origin)) return undefined;
+  const isPreflight = method === 'OPTIONS' && headers['access-control-request-method'] !== undefined;
+  if (!isPreflight || !isAllowedOrigin(origins, headers.origin)) return undefined;
   return {
     status: 204,
     body: '',

@@ -151,7 +151,7 @@ export class Traffic {
 
   watch(server: Server): void {
     server.on('connection', (socket: Socket) => this.#connected(socket));
-    server.prependListener('request', (request, response) => this.#asked(request, response));
+    server.prependListener('request', (request, response) => this.#onRequest(request, response));
   }
 
   get connections(): number {
@@ -211,7 +211,7 @@ export class Traffic {
     socket.once('close', () => this.#connections.delete(socket));
   }
 
-  #asked(request: IncomingMessage, response: ServerResponse): void {
+  #onRequest(request: IncomingMessage, response: ServerResponse): void {
     const connection = this.#connections.get(request.socket);
     if (connection === undefined) return;
     const exchange: Exchange = { request, response, ends: [] };

@@ -60,12 +60,15 @@ export interface SettledSeqs {
 const PARKED_PAGE = 1000;
 
 /** The mark is read before the parked ops: an op is parked before the mark passes it. */
-export async function settledOf({ table, stream, epoch }: EpochRows, asked: readonly bigint[]): Promise<SettledSeqs> {
+export async function settledOf(
+  { table, stream, epoch }: EpochRows,
+  requested: readonly bigint[],
+): Promise<SettledSeqs> {
   const item = await table.get(stream, MARK);
   const role = epochOf(item, 'build') === epoch ? 'build' : 'shown';
   const mark = epochOf(item, role) === epoch ? markOf(stream, item, role) : null;
   if (mark === null) return { through: 0n, seqs: new Set() };
-  const passed = asked.filter((seq) => isPassed(mark.watermark, seq)).sort((a, b) => (a < b ? -1 : 1));
+  const passed = requested.filter((seq) => isPassed(mark.watermark, seq)).sort((a, b) => (a < b ? -1 : 1));
   const seqs = new Set(passed);
   const last = passed.at(-1) ?? 0n;
   for (let after = (passed[0] ?? 1n) - 1n; after < last;) {

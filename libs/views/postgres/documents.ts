@@ -86,12 +86,12 @@ export async function readPage(
   // Most documents have few members. One more cell shows that the page has ended. Conditions may pass many documents.
   const cellsMax = where.length > 0 ? CELLS_MAX : Math.min(4 * limit + 1, CELLS_MAX);
   const start: Start = [stream, kind, cellsMax, bytesMax];
-  const isLast = await connection.snapshot(async (ask) => {
-    const lookup = where.length === 0 ? undefined : await bestLookup(ask, stream, lookupsOf(kind, where));
-    if (lookup !== undefined) return readFound(ask, start, lookup, after, reader);
+  const isLast = await connection.snapshot(async (query) => {
+    const lookup = where.length === 0 ? undefined : await bestLookup(query, stream, lookupsOf(kind, where));
+    if (lookup !== undefined) return readFound(query, start, lookup, after, reader);
     const first =
       after === null ? { text: FROM_START, values: start } : { text: ABOVE_ID, values: [...start, cutAtNul(after)] };
-    return readSteps(ask, start, reader, first, (cell) => ({ text: ABOVE_CELL, values: [...start, ...cell] }));
+    return readSteps(query, start, reader, first, (cell) => ({ text: ABOVE_CELL, values: [...start, ...cell] }));
   });
   return reader.page(isLast);
 }
@@ -103,14 +103,14 @@ type Start = [stream: string, kind: string, cellsMax: number, bytesMax: number];
  * Gives the reader the cells of `first`, and then those `above` the last one. False if the page has ended before them.
  */
 async function readSteps(
-  ask: RunStatement,
+  query: RunStatement,
   [, , cellsMax, bytesMax]: Start,
   reader: PageReader,
   first: Statement,
   above: (cell: readonly [id: string, field: string, member: string]) => Statement,
 ): Promise<boolean> {
   for (let step = first; ;) {
-    const cells = await ask<CellTuple>(step);
+    const cells = await query<CellTuple>(step);
     if (!cells.every((cell) => reader.take(toRow(cell)))) return false;
     const last = cells.at(-1);
     if (last === undefined) return true;
@@ -121,15 +121,19 @@ async function readSteps(
 }
 
 /** Returns undefined if no index helps. */
-async function bestLookup(ask: RunStatement, stream: string, possible: readonly Lookup[]): Promise<Lookup | undefined> {
-  const names = (await ask<[string]>({ text: `${INDEXES} AND indisvalid`, values: [] })).map(([name]) => name);
+async function bestLookup(
+  query: RunStatement,
+  stream: string,
+  possible: readonly Lookup[],
+): Promise<Lookup | undefined> {
+  const names = (await query<[string]>({ text: `${INDEXES} AND indisvalid`, values: [] })).map(([name]) => name);
   const lookups = possible.filter(({ name }) => names.includes(name));
   if (!needCounting(lookups)) return lookups[0];
   const counts: number[] = [];
   for (const lookup of lookups) {
     const { selects, values } = cellsFound(stream, lookup);
     const text = `SELECT count(*) FROM (${selects.join(' UNION ALL ')} LIMIT ${COUNTED_MAX}) found`;
-    const [count] = await ask<[bigint]>({ text, values });
+    const [count] = await query<[bigint]>({ text, values });
     counts.push(Number(count![0]));
   }
   return narrowest(lookups, counts);
@@ -152,17 +156,17 @@ const OF_IDS_ABOVE_CELL = ofIds(`(id, field, member) > ($6, $7, $8) AND ${OF_PAG
  * ended before them.
  */
 async function readFound(
-  ask: RunStatement,
+  query: RunStatement,
   start: Start,
   lookup: Lookup,
   after: string | null,
   reader: PageReader,
 ): Promise<boolean> {
   for (let from = after === null ? null : cutAtNul(after); ;) {
-    const ids = (await ask<[string]>(idsOf(start[0], lookup, from))).map(([id]) => id);
+    const ids = (await query<[string]>(idsOf(start[0], lookup, from))).map(([id]) => id);
     const values = [...start, ids];
     const above = (cell: readonly string[]) => ({ text: OF_IDS_ABOVE_CELL, values: [...values, ...cell] });
-    if (ids.length > 0 && !(await readSteps(ask, start, reader, { text: OF_IDS, values }, above))) return false;
+    if (ids.length > 0 && !(await readSteps(query, start, reader, { text: OF_IDS, values }, above))) return false;
     if (ids.length < FOUND_MAX) return true;
     from = ids.at(-1)!;
   }

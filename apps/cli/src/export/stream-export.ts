@@ -232,7 +232,7 @@ export class StreamExport {
         page.ops,
         cursor,
         page.next,
-        async (...asked) => (await this.#pull(...asked)) ?? undefined,
+        async (...args) => (await this.#pull(...args)) ?? undefined,
       );
       if (seqs.includes(null)) continue;
       // The relay reads the next page while this one is encoded. The pause lets the request leave first.

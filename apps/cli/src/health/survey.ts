@@ -250,10 +250,10 @@ const byUrgency = (a: Stream, b: Stream): number =>
 export async function healthOf(api: Api, timeoutMs = PROBE_MS_MAX): Promise<Health> {
   const { service, url } = api;
   try {
-    const askedMs = Date.now();
+    const requestedMs = Date.now();
     const response = await api.send('GET', '/readyz', { ...NEW_CONNECTION, timeoutMs });
     // The header has whole seconds.
-    const skew_ms = skewOf(Date.parse(response.headers.get('date') ?? ''), askedMs - 1000, Date.now());
+    const skew_ms = skewOf(Date.parse(response.headers.get('date') ?? ''), requestedMs - 1000, Date.now());
     if (response.status !== 200 && response.status !== 503) throw api.refusal(response);
     const { status, checks = {}, warnings = [] } = api.jsonOf<Ready | null>(response) ?? {};
     const isOther = Object.keys(checks).some((name) => (OWN_CHECK[name] ?? service) !== service);

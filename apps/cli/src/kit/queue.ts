@@ -17,13 +17,13 @@ export async function waitForQueue(api: Api, tenant: string, report: Progress): 
   const startedMs = performance.now();
   const stall = new ProgressTimeout(`the queue of tenant ${tenant} is not draining: see tidemark doctor`);
   for (let fewest = Infinity, earliestMs = -Infinity; ; await sleep(POLL_MS)) {
-    const askedMs = performance.now();
+    const requestedMs = performance.now();
     const response = await relay.send('GET', `/v1/intake/${segment(tenant)}`);
     if (response.status === 404) return false;
     if (response.status !== 200) throw relay.refusal(response);
     const queued = relay.jsonOf<TenantIntake>(response);
     // An age of 0 proves nothing: it is also reported while a clock is behind the time of the oldest event.
-    const queuedAtMs = queued.oldest_ms > 0 ? askedMs - queued.oldest_ms : startedMs;
+    const queuedAtMs = queued.oldest_ms > 0 ? requestedMs - queued.oldest_ms : startedMs;
     if (queued.pending === 0 || queuedAtMs > startedMs + SKEW_MS) return true;
     report(`waiting for ${queued.pending} queued events of tenant ${tenant}`);
     if (Number(queued.pending) >= fewest && queuedAtMs < earliestMs + SKEW_MS) stall.check();

@@ -20,14 +20,15 @@ export async function kindsOf(api: Api, stream: string): Promise<readonly string
 }
 
 /** Names streams that the fold-worker or the relay has, first those that are most like the one that was asked for. */
-export async function otherStreams(api: Api, asked: string): Promise<string> {
+export async function otherStreams(api: Api, requested: string): Promise<string> {
   const route = api.service === 'fold' ? '/v1/fold/streams?limit=100' : '/v1/streams?limit=100&order=store';
   const page = await getIfAvailable<Paged<'streams', StreamHead>>(api, route);
-  const table = parseStreamName(asked) === null ? `; the stream of a table is TENANT.TABLE, such as 0.${asked}` : '';
+  const table =
+    parseStreamName(requested) === null ? `; the stream of a table is TENANT.TABLE, such as 0.${requested}` : '';
   if (page?.streams === undefined) return `check its name${table}`;
-  const names = page.streams.map(({ stream }) => stream).filter((stream) => stream !== asked);
+  const names = page.streams.map(({ stream }) => stream).filter((stream) => stream !== requested);
   if (names.length === 0) return 'there is no other stream';
-  const alike = (name: string) => Number(name.toLowerCase().includes(asked.toLowerCase()));
+  const alike = (name: string) => Number(name.toLowerCase().includes(requested.toLowerCase()));
   return `other streams: ${someOf(names.toSorted((a, b) => alike(b) - alike(a)))}`;
 }
 

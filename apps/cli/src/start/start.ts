@@ -118,7 +118,7 @@ async function supervise(
     throw new Problem('an image has only one service: run this command from the npm package or a checkout');
   await holdFolder(folderOf(env));
   const supervisor = new Supervisor(call.host, env);
-  const ended = Promise.race([stopAsked(call, supervisor), supervisor.failed]);
+  const ended = Promise.race([stopRequested(call, supervisor), supervisor.failed]);
   const started = Promise.all(services.map((one) => supervisor.start(one, apps, path.join(folderOf(env), 'logs'))));
   let code: number = EXIT.ok;
   try {
@@ -161,11 +161,11 @@ async function explained(cause: unknown, relay: Api): Promise<unknown> {
 const ECHO_MS = 300;
 
 /** Resolves at the first request to stop. A second signal ends everything at once. */
-function stopAsked({ host, json }: Call, supervisor: Supervisor): Promise<undefined> {
-  const asked = Promise.withResolvers<undefined>();
+function stopRequested({ host, json }: Call, supervisor: Supervisor): Promise<undefined> {
+  const stop = Promise.withResolvers<undefined>();
   let firstMs: number | undefined;
   const signalled = () => {
-    asked.resolve(undefined);
+    stop.resolve(undefined);
     firstMs ??= performance.now();
     if (performance.now() - firstMs <= ECHO_MS) return;
     supervisor.kill();
@@ -173,7 +173,7 @@ function stopAsked({ host, json }: Call, supervisor: Supervisor): Promise<undefi
     process.exit(EXIT.failed);
   };
   process.on('SIGINT', signalled).on('SIGTERM', signalled);
-  host.orphaned.addEventListener('abort', () => asked.resolve(undefined));
-  if (host.orphaned.aborted) asked.resolve(undefined);
-  return asked.promise.finally(() => json || say('stopping'));
+  host.orphaned.addEventListener('abort', () => stop.resolve(undefined));
+  if (host.orphaned.aborted) stop.resolve(undefined);
+  return stop.promise.finally(() => json || say('stopping'));
 }

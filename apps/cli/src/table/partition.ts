@@ -27,11 +27,13 @@ export async function partition(call: Call): Promise<void> {
   const place = { folder: folderOfTables(), tenant: tenantOf(call), table };
   const [stream, partitions, before] = [streamName(place.tenant, table), Number(number), readTable(place)];
   refuseInvalid(place, { ...before, partitions });
-  const stored = await askRelay(targetOf(call).api('relay'), stream, partitions).catch((problem: unknown): Stored => {
-    if (!(problem instanceof Problem)) throw problem;
-    complain(`the streams and consumers of ${stream} were not checked: ${problem.message}`);
-    return { partitions: Number(JSON.stringify(before.partitions)) || undefined, inUse: [], consumers: [] };
-  });
+  const stored = await requestSplit(targetOf(call).api('relay'), stream, partitions).catch(
+    (problem: unknown): Stored => {
+      if (!(problem instanceof Problem)) throw problem;
+      complain(`the streams and consumers of ${stream} were not checked: ${problem.message}`);
+      return { partitions: Number(JSON.stringify(before.partitions)) || undefined, inUse: [], consumers: [] };
+    },
+  );
   for (const [name, rule] of Object.entries(withoutRollups(totalsIn(before)))) warnOfLatest(name, rule as Members);
   if (stored.partitions === undefined) await confirm(call, stream, partitions, stored);
   else if (stored.partitions !== partitions)
@@ -41,7 +43,7 @@ export async function partition(call: Call): Promise<void> {
   say(`wrote ${file}: the next events of ${stream} go to ${partitions} partitions`);
 }
 
-async function askRelay(relay: Api, table: string, wanted: number): Promise<Stored> {
+async function requestSplit(relay: Api, table: string, wanted: number): Promise<Stored> {
   const endsOf = (stream: string) => relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
   const inUse: string[] = [];
   for (const stream of [layoutName(table), ...partitionNames(table, wanted)]) {

@@ -28,7 +28,7 @@ export async function startHttp(options: Omit<SpecRelayOptions, 'time'> = {}) {
   const ask = (method: string, path: string, body?: string | Uint8Array, headers: Record<string, string> = {}) =>
     new Promise<Told>((resolve, reject) => {
       const sent = body === undefined ? headers : { 'content-length': Buffer.byteLength(body), ...headers };
-      const asked = request({ agent, host: '127.0.0.1', port, method, path, headers: sent }, (message) => {
+      const outgoing = request({ agent, host: '127.0.0.1', port, method, path, headers: sent }, (message) => {
         message.on('error', reject);
         void message.toArray().then((chunks: Buffer[]) => {
           resolve({
@@ -38,8 +38,8 @@ export async function startHttp(options: Omit<SpecRelayOptions, 'time'> = {}) {
           });
         }, reject);
       });
-      asked.on('error', reject);
-      asked.end(body);
+      outgoing.on('error', reject);
+      outgoing.end(body);
     });
 
   const close = async () => {

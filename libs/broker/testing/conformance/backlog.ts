@@ -76,10 +76,10 @@ function expectWaiting(harness: BrokerHarness, watch: BacklogWatch, tenants: rea
 /** With manual time it has to hold at once. */
 async function expectNames(
   harness: BrokerHarness,
-  ask: () => Promise<readonly string[]>,
+  read: () => Promise<readonly string[]>,
   sorted: readonly string[],
 ): Promise<void> {
-  const readSorted = async () => [...(await ask())].sort();
+  const readSorted = async () => [...(await read())].sort();
   if (harness.isRealTime) await until(async () => (await readSorted()).join() === sorted.join(), POLL_MS);
   else deepEqual(await readSorted(), sorted);
 }

@@ -21,8 +21,8 @@ export const leaseCases: readonly BrokerCase[] = [
     alsoFails: ['leaseForEverybody'],
     async run(harness) {
       const [a, b] = await twoBrokers(harness);
-      const asked = [a, b, a, b].map((broker, at) => broker.acquireLease('intake', `${at}`, LONG_MS));
-      equal((await Promise.all(asked)).filter((lease) => lease !== null).length, 1);
+      const attempts = [a, b, a, b].map((broker, at) => broker.acquireLease('intake', `${at}`, LONG_MS));
+      equal((await Promise.all(attempts)).filter((lease) => lease !== null).length, 1);
     },
   },
   {

@@ -13,11 +13,11 @@ export const leaseMutants: Readonly<Record<string, MemoryParts>> = {
   ),
   leaseForAllOfOneTurn: withLeases(
     class extends MemoryLeases {
-      readonly #asked = new Set<string>();
+      readonly #requested = new Set<string>();
       override isFree(name: string, owner: string): boolean {
-        queueMicrotask(() => this.#asked.delete(name));
-        const free = this.#asked.has(name) || super.isFree(name, owner);
-        if (free) this.#asked.add(name);
+        queueMicrotask(() => this.#requested.delete(name));
+        const free = this.#requested.has(name) || super.isFree(name, owner);
+        if (free) this.#requested.add(name);
         return free;
       }
     },

@@ -18,18 +18,18 @@ export class Surroundings {
    * for.
    */
   async proxy(more: http.ProxyEnv = {}): Promise<ReadonlySet<string>> {
-    const asked = new Set<string>();
+    const requested = new Set<string>();
     const server = http.createServer((request, response) => {
-      asked.add(request.headers.host!);
+      requested.add(request.headers.host!);
       request.resume().on('end', () => response.writeHead(403).end());
     });
     server.on('connect', (request, socket) => {
-      asked.add(request.url!);
+      requested.add(request.url!);
       socket.end('HTTP/1.1 403 Forbidden\r\n\r\n');
     });
     const url = await this.serve(server);
     this.#ends.push(http.setGlobalProxyFromEnv({ HTTP_PROXY: url, HTTPS_PROXY: url, ...more }));
-    return asked;
+    return requested;
   }
 
   /**

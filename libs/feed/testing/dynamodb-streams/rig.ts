@@ -241,8 +241,9 @@ export class SpecStreams extends SpecSdk {
   }
 
   #describe(after: string | undefined, parentId: string | undefined) {
-    const isAsked = ({ isListed, parent }: SpecShard) => isListed && (parentId === undefined || parent === parentId);
-    const listed = [...this.shards.values()].filter(isAsked);
+    const isRequested = ({ isListed, parent }: SpecShard) =>
+      isListed && (parentId === undefined || parent === parentId);
+    const listed = [...this.shards.values()].filter(isRequested);
     const from = after === undefined ? 0 : 1 + listed.findIndex(({ id }) => id === after);
     const page = listed.slice(from, from + this.shardsPerPage);
     const Shards = page.map(({ id, parent }) => ({

@@ -155,7 +155,7 @@ abstract class Paging extends MemoryOpStore {
 
   protected abstract change(
     page: ReadPage,
-    asked: { stream: string; after: bigint; limit: number; bytesMax: number | undefined },
+    request: { stream: string; after: bigint; limit: number; bytesMax: number | undefined },
   ): ReadPage;
 }
 
@@ -198,17 +198,17 @@ const readMutants: OpStoreMutants = {
     }
   },
   'stops-before-a-large-op': class extends Paging {
-    protected change(page: ReadPage, asked: { after: bigint; bytesMax: number | undefined }): ReadPage {
+    protected change(page: ReadPage, request: { after: bigint; bytesMax: number | undefined }): ReadPage {
       const first = page.ops[0];
-      const fits = first === undefined || opTextBytes(first.op) <= (asked.bytesMax ?? Infinity);
-      return fits ? page : { ops: [], next: asked.after };
+      const fits = first === undefined || opTextBytes(first.op) <= (request.bytesMax ?? Infinity);
+      return fits ? page : { ops: [], next: request.after };
     }
   },
   'shows-a-page-once': class extends Paging {
     readonly #shown = new Set<string>();
-    protected change(page: ReadPage, asked: { stream: string; after: bigint; limit: number }): ReadPage {
-      const key = `${asked.stream} ${asked.after} ${asked.limit}`;
-      if (this.#shown.has(key)) return { ops: [], next: asked.after };
+    protected change(page: ReadPage, request: { stream: string; after: bigint; limit: number }): ReadPage {
+      const key = `${request.stream} ${request.after} ${request.limit}`;
+      if (this.#shown.has(key)) return { ops: [], next: request.after };
       if (page.ops.length > 0) this.#shown.add(key);
       return page;
     }
@@ -252,8 +252,8 @@ const readMutants: OpStoreMutants = {
 
 const aheadMutants: OpStoreMutants = {
   'ends-a-look-ahead-at-a-hole': class extends MemoryOpStore {
-    override async readAhead(...asked: Parameters<MemoryOpStore['readAhead']>): Promise<readonly SeenOp[]> {
-      const ahead = await super.readAhead(...asked);
+    override async readAhead(...args: Parameters<MemoryOpStore['readAhead']>): Promise<readonly SeenOp[]> {
+      const ahead = await super.readAhead(...args);
       const end = ahead.findIndex(({ seq }, at) => at > 0 && seq !== (ahead[at - 1]?.seq ?? 0n) + 1n);
       return end === -1 ? ahead : ahead.slice(0, end);
     }
@@ -264,8 +264,8 @@ const aheadMutants: OpStoreMutants = {
     }
   },
   'leaves-out-what-it-cannot-read': class extends MemoryOpStore {
-    override async readAhead(...asked: Parameters<MemoryOpStore['readAhead']>): Promise<readonly SeenOp[]> {
-      return (await super.readAhead(...asked)).filter(({ op }) => op !== null);
+    override async readAhead(...args: Parameters<MemoryOpStore['readAhead']>): Promise<readonly SeenOp[]> {
+      return (await super.readAhead(...args)).filter(({ op }) => op !== null);
     }
   },
   'proves-nothing-at-the-end': class extends MemoryOpStore {

@@ -138,14 +138,14 @@ export async function plans(client: pg.Client): Promise<string[]> {
   // Otherwise a table of a few rows is scanned although it has indexes.
   await client.query('ANALYZE stream_ops; ANALYZE stream_changes; SET enable_seqscan = off; SET enable_sort = off');
   const snapshot = '1:1:';
-  const asked: [string, unknown[]][] = [
+  const statements: [string, unknown[]][] = [
     [ABOVE, ['a', 10n, 10, 1000]],
     [LIST, ['a', 10]],
     [CHANGED, [snapshot, '0', '', 10]],
     [`SELECT ${HEAD('$1')}`, ['a']],
   ];
   const found: string[] = [];
-  for (const [text, values] of asked) {
+  for (const [text, values] of statements) {
     const { rows } = await client.query(`EXPLAIN ${text}`, values);
     const plan = rows.map((row) => row['QUERY PLAN']).join('\n');
     // This one orders the few ranges of the index that it has read, each up to the limit.

@@ -69,26 +69,26 @@ export const batchCases: readonly ConformanceCase<ViewsHarness>[] = [
   },
 ];
 
-type Asked = Parameters<Views['registers']>;
+type RegistersArgs = Parameters<Views['registers']>;
 
 class RemembersRegisters extends MemoryViews {
   readonly #results = new Map<string, ReadonlyMap<string, Member>>();
 
-  override async registers(...asked: Asked) {
-    const key = JSON.stringify(asked);
-    this.#results.set(key, this.#results.get(key) ?? (await super.registers(...asked)));
+  override async registers(...args: RegistersArgs) {
+    const key = JSON.stringify(args);
+    this.#results.set(key, this.#results.get(key) ?? (await super.registers(...args)));
     return this.#results.get(key)!;
   }
 }
 
 class ReadsRegistersOfTheFirstEpoch extends MemoryViews {
-  override registers(...[stream, , kind, field, ids, member]: Asked) {
+  override registers(...[stream, , kind, field, ids, member]: RegistersArgs) {
     return super.registers(stream, EPOCH, kind, field, ids, member);
   }
 }
 
 class ReadsAHundredRegisters extends MemoryViews {
-  override registers(...[stream, epoch, kind, field, ids, member]: Asked) {
+  override registers(...[stream, epoch, kind, field, ids, member]: RegistersArgs) {
     return super.registers(stream, epoch, kind, field, ids.slice(0, 100), member);
   }
 }

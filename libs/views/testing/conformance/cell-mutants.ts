@@ -241,9 +241,9 @@ class OrdersByUtf16 extends MemoryViews {
 }
 
 class RepeatsAfter extends MemoryViews {
-  override async documents(...asked: Parameters<MemoryViews['documents']>): Promise<DocumentPage> {
-    const [stream, kind, after, limit] = asked;
-    const page = await super.documents(...asked);
+  override async documents(...args: Parameters<MemoryViews['documents']>): Promise<DocumentPage> {
+    const [stream, kind, after, limit] = args;
+    const page = await super.documents(...args);
     const repeated = after === 'b' && limit > 2 ? await this.document(stream, kind, after) : null;
     return repeated ? { ...page, documents: [repeated, ...page.documents] } : page;
   }
@@ -256,9 +256,9 @@ class StartsAboveTheEmptyId extends MemoryViews {
 }
 
 class PromisesAnEmptyPage extends MemoryViews {
-  override async documents(...asked: Parameters<MemoryViews['documents']>): Promise<DocumentPage> {
-    const page = await super.documents(...asked);
-    return page.documents.length === asked[3] ? { ...page, next: page.documents.at(-1)!.id } : page;
+  override async documents(...args: Parameters<MemoryViews['documents']>): Promise<DocumentPage> {
+    const page = await super.documents(...args);
+    return page.documents.length === args[3] ? { ...page, next: page.documents.at(-1)!.id } : page;
   }
 }
 

@@ -40,8 +40,8 @@ export const copyCases: readonly ConformanceCase<ViewsHarness>[] = [
 ];
 
 class ListsNoRemovedCells extends MemoryViews {
-  override async cells(...asked: Parameters<Views['cells']>) {
-    const { cells, next } = await super.cells(...asked);
+  override async cells(...args: Parameters<Views['cells']>) {
+    const { cells, next } = await super.cells(...args);
     return { cells: cells.filter(({ effect }) => effect !== 'remove'), next };
   }
 }

@@ -48,9 +48,9 @@ class ReadsTheNewestRows extends MemoryViews {
 }
 
 class ListsEveryEpoch extends MemoryViews {
-  override async documents(...asked: Parameters<MemoryViews['documents']>): Promise<DocumentPage> {
-    const [stream, kind] = asked;
-    const page = await super.documents(...asked);
+  override async documents(...args: Parameters<MemoryViews['documents']>): Promise<DocumentPage> {
+    const [stream, kind] = args;
+    const page = await super.documents(...args);
     const { build } = this.epochs(stream);
     const ids = build ? [...this.rows(stream, build.epoch, kind).keys()] : [];
     const later = ids.flatMap((id) => this.documentOf(stream, build!.epoch, kind, id) ?? []);

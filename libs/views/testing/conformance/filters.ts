@@ -175,8 +175,8 @@ async function findsAlike(
   for (const indexed of [[], named]) {
     await index(views, ...indexed);
     for (const [where, ids] of questions) {
-      const asked = `${where.slice(0, 80)} with ${indexed.length} indexes`;
-      deepEqual([asked, (await found(views, where)).join(' ')], [asked, ids]);
+      const label = `${where.slice(0, 80)} with ${indexed.length} indexes`;
+      deepEqual([label, (await found(views, where)).join(' ')], [label, ids]);
     }
   }
 }
