@@ -72,14 +72,14 @@ export async function leaseWork(
 export function changeStream(
   lifetime: LifetimeStore,
   stream: string,
-  decide: (life: StreamLifetime) => Partial<StreamLifetime> | null,
+  decide: (state: StreamLifetime) => Partial<StreamLifetime> | null,
 ): Promise<StreamLifetime> {
   return untilSaved(async () => {
-    const life = await lifetime.stream(stream);
-    const changes = decide(life);
-    if (changes === null) return life;
-    const next = { ...life, ...changes };
-    return (await lifetime.save(stream, next)) && { ...next, version: life.version + 1n };
+    const state = await lifetime.stream(stream);
+    const changes = decide(state);
+    if (changes === null) return state;
+    const next = { ...state, ...changes };
+    return (await lifetime.save(stream, next)) && { ...next, version: state.version + 1n };
   });
 }
 

@@ -22,7 +22,7 @@ const RANGE_BYTES_MIN = 256;
 
 type List<Item> = (after: string | null, limit: number) => Promise<readonly Item[]>;
 
-export type Lives = Map<string, StreamLifetime>;
+export type StreamLifetimes = Map<string, StreamLifetime>;
 
 /** Yields the pages of a list in stream order, beginning with the first stream above `after`. */
 export async function* pagesOf<Item extends { readonly stream: string }>(
@@ -57,41 +57,44 @@ export async function* byStream<Item extends { readonly stream: string }>(list: 
   for await (const page of pagesOf(list)) yield* page;
 }
 
-export async function readLifetimes({ lifetime }: LifetimeOptions, streams: readonly string[]): Promise<Lives> {
-  const lives = streams.length === 0 ? [] : await lifetime.streams(streams);
-  return new Map(streams.map((stream, nth) => [stream, lives[nth]!]));
+export async function readLifetimes(
+  { lifetime }: LifetimeOptions,
+  streams: readonly string[],
+): Promise<StreamLifetimes> {
+  const states = streams.length === 0 ? [] : await lifetime.streams(streams);
+  return new Map(streams.map((stream, nth) => [stream, states[nth]!]));
 }
 
 /**
- * Like `changeStream` for each entry of `lives`, which it updates. `decide` must leave the list of segments as it is,
+ * Like `changeStream` for each entry of `states`, which it updates. `decide` must leave the list of segments as it is,
  * and return null for a lifetime that already has its changes.
  */
 export async function changeEach(
   options: LifetimeOptions,
-  lives: Lives,
-  decide: (life: StreamLifetime, stream: string) => Partial<StreamLifetime> | null,
+  states: StreamLifetimes,
+  decide: (state: StreamLifetime, stream: string) => Partial<StreamLifetime> | null,
 ): Promise<void> {
   const { lifetime } = options;
-  const changed: Lives = new Map();
-  for (const [stream, life] of lives) {
-    const changes = decide(life, stream);
-    if (changes !== null) changed.set(stream, { ...life, ...changes });
+  const changed: StreamLifetimes = new Map();
+  for (const [stream, state] of states) {
+    const changes = decide(state, stream);
+    if (changes !== null) changed.set(stream, { ...state, ...changes });
   }
   if (lifetime.kind === 'transactional' && changed.size > 0) {
     await lifetime.saveEach(changed);
-    for (const [stream, life] of await readLifetimes(options, [...changed.keys()])) lives.set(stream, life);
+    for (const [stream, state] of await readLifetimes(options, [...changed.keys()])) states.set(stream, state);
   }
   for (const stream of changed.keys()) {
-    if (decide(lives.get(stream)!, stream) === null) continue;
-    lives.set(stream, await changeStream(lifetime, stream, (life) => decide(life, stream)));
+    if (decide(states.get(stream)!, stream) === null) continue;
+    states.set(stream, await changeStream(lifetime, stream, (state) => decide(state, stream)));
   }
 }
 
 /** Returns the listed segments of the streams that have few segments and have given up none. */
-export async function shortLists(options: LifetimeOptions, all: Lives): Promise<Map<string, Segment[]>> {
-  const lives = [...all].filter(([, { givenUp = [] }]) => givenUp.length === 0);
-  const lists = new Map(lives.map(([stream]): [string, Segment[]] => [stream, []]));
-  let open = lives.map(([stream, life]) => ({ stream, after: goneThrough(life), listed: life.listed }));
+export async function shortLists(options: LifetimeOptions, all: StreamLifetimes): Promise<Map<string, Segment[]>> {
+  const states = [...all].filter(([, { givenUp = [] }]) => givenUp.length === 0);
+  const lists = new Map(states.map(([stream]): [string, Segment[]] => [stream, []]));
+  let open = states.map(([stream, state]) => ({ stream, after: goneThrough(state), listed: state.listed }));
   for (let round = 0; round < SHORT_LIST_SEGMENTS_MAX; round++) {
     open = open.filter(({ after, listed }) => after < listed);
     const segments = await options.lifetime.segmentsAbove(open);
@@ -106,7 +109,7 @@ export async function shortLists(options: LifetimeOptions, all: Lives): Promise<
 }
 
 /** Returns the seq up to which ops are gone for good. Only the ops above it are still served. */
-export const goneThrough = (life: StreamLifetime): bigint => highest(life.erasedThrough, life.ruleDeletedThrough);
+export const goneThrough = (state: StreamLifetime): bigint => highest(state.erasedThrough, state.ruleDeletedThrough);
 
 /** Yields the short ranges in order, with their ops. Yields nothing if the store cannot read several ranges at once. */
 export async function* shortRanges(

@@ -199,7 +199,7 @@ export interface TransactionalLifetimeStore extends LifetimeRecords {
    * Like `save` for each stream, with one statement for a hundred, but only for changes that leave the list of segments
    * as it is. It skips a stream that has changed or is being written to, so read them again.
    */
-  saveEach(lives: ReadonlyMap<string, StreamLifetime>): Promise<void>;
+  saveEach(states: ReadonlyMap<string, StreamLifetime>): Promise<void>;
   /**
    * Returns the bytes of text in the ops of each range, with one statement. The result is Infinity for a range with
    * more than `opsMax` ops.

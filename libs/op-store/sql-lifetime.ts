@@ -155,13 +155,13 @@ export class SqlLifetimeStore implements TransactionalLifetimeStore {
     const rows = await this.#read<[string, ...LifetimeRow]>(sql`
       SELECT ${NTH}, ${erasureOf(STREAM)}, version, state
       FROM ${this.#given(streams.map((stream) => [stream]))} LEFT JOIN stream_lifetimes ON stream_id = ${STREAM}`);
-    const lives = streams.map(() => NO_LIFETIME);
-    for (const [nth, ...row] of rows) lives[Number(nth)] = lifetimeOf(row);
-    return lives;
+    const states = streams.map(() => NO_LIFETIME);
+    for (const [nth, ...row] of rows) states[Number(nth)] = lifetimeOf(row);
+    return states;
   }
 
-  async saveEach(lives: ReadonlyMap<string, StreamLifetime>): Promise<void> {
-    const rows = Array.from(lives, ([stream, { version, erasedThrough, ...state }]): GivenRow => {
+  async saveEach(states: ReadonlyMap<string, StreamLifetime>): Promise<void> {
+    const rows = Array.from(states, ([stream, { version, erasedThrough, ...state }]): GivenRow => {
       return [stream, version, erasedThrough, state.cleanedUpThrough, encodeState(state)];
     });
     const [version, erasedThrough, purged] = [integerAt(2), integerAt(3), integerAt(4)];

@@ -8,7 +8,7 @@ import { publishCases, repeatCases } from './conformance/publish.ts';
 import { queueCases } from './conformance/queues.ts';
 import type { MemoryParts } from './memory-harness.ts';
 import { backlogMutants } from './mutants/backlog.ts';
-import { lifeMutants, publishMutants, waitMutants } from './mutants/broker.ts';
+import { lifecycleMutants, publishMutants, waitMutants } from './mutants/broker.ts';
 import { leaseMutants } from './mutants/leases.ts';
 import { notificationMutants } from './mutants/notify.ts';
 import { deadLetterMutants, deliverMutants, repeatMutants, storeMutants } from './mutants/queue.ts';
@@ -40,7 +40,7 @@ export const brokerMutants: Readonly<Record<string, MemoryParts>> = {
   ...deliverMutants,
   ...waitMutants,
   ...deadLetterMutants,
-  ...lifeMutants,
+  ...lifecycleMutants,
   ...leaseMutants,
   ...notificationMutants,
   ...backlogMutants,

@@ -2,7 +2,7 @@ import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { type FeedHarness, feedConformance } from '../testing/index.ts';
 import { dynamodbStreamsFeed } from './index.ts';
-import { SpecLife } from '../testing/dynamodb-streams/rig.ts';
+import { SpecProcess } from '../testing/dynamodb-streams/rig.ts';
 import { specTables } from '../testing/dynamodb-streams/tables.ts';
 
 const dynamodbTest = serverTests('dynamodb');
@@ -10,7 +10,7 @@ const dynamodbTest = serverTests('dynamodb');
 async function harness(endpoint: string): Promise<FeedHarness> {
   const tables = await specTables(endpoint);
   const time = new ManualTime();
-  let life = new SpecLife();
+  let life = new SpecProcess();
   let opened = 0;
   return {
     time,
@@ -18,7 +18,7 @@ async function harness(endpoint: string): Promise<FeedHarness> {
     announce: (stream, head) => tables.append(stream, head),
     open: async () => {
       life.isDead = true;
-      life = new SpecLife();
+      life = new SpecProcess();
       return dynamodbStreamsFeed({
         ...tables,
         client: life.client(tables.client),

@@ -7,7 +7,7 @@ import {
   idsAbove,
   isSameSegment,
   lastOpOf,
-  lifeOf,
+  readLifetime,
   opsAbove,
   PAGE_BYTES,
   printOfState,
@@ -58,12 +58,12 @@ async function mayBeUnfinished(
 async function compareOps(
   options: CopyOptions,
   stream: string,
-  { life }: MovedStreamState,
+  { life: streamLifetime }: MovedStreamState,
   after: bigint,
 ): Promise<bigint> {
   const { source, target, isSealed } = options;
   const through = await lastOpOf(target, stream);
-  for (let at = highest(after, opsAbove(life)); at < through;) {
+  for (let at = highest(after, opsAbove(streamLifetime)); at < through;) {
     // The holes up to `through` were proved to be permanent when the ops were copied.
     const ops = (await pagesOf({ source, isSealed: true }, stream, at, through).next()).value ?? [];
     const difference = await opDifference(options, stream, at, ops);
@@ -72,7 +72,7 @@ async function compareOps(
       options.count('comparedOps', ops.length);
       continue;
     }
-    const now = isSealed ? life : await lifeOf(source, stream);
+    const now = isSealed ? streamLifetime : await readLifetime(source, stream);
     // The difference is real unless a cut or an erasure has happened in the meantime.
     if (opsAbove(now) <= at) throw differs(stream, difference);
     at = opsAbove(now);
@@ -108,23 +108,25 @@ function isSameOp({ seq, op }: SequencedOp, copy: SeenOp | undefined): boolean {
 async function otherDifference(
   { source, target, base, count }: CopyOptions,
   stream: string,
-  { head, life, prefixes }: MovedStreamState,
+  { head, life: streamLifetime, prefixes }: MovedStreamState,
   before: ComparisonProgress,
 ): Promise<string | null> {
   const copy = await stateOf(target, stream);
   // New ops get seqs above the base, so burned seqs at the end of an older timeline need no head.
   if (copy.head !== head && highest(head, copy.head) > base) return `the heads are ${head} and ${copy.head}`;
-  if (encodeState(copy.life) !== encodeState(life)) return 'the floors, erasures or readers differ';
+  if (encodeState(copy.life) !== encodeState(streamLifetime)) return 'the floors, erasures or readers differ';
   if (copy.prefixes !== prefixes) return 'the prefixes differ';
   const [last, lastCopy] = await Promise.all([lastOpOf(source, stream, head), lastOpOf(target, stream)]);
-  if ((last > opsAbove(life) ? last : 0n) !== lastCopy) return `the last ops are at seq ${last} and ${lastCopy}`;
-  if ((await lastOpOf(target, stream, opsAbove(life))) > 0n) return 'the target has ops that were cut or erased';
-  for await (const segment of segmentsOf(source, stream, life)) {
+  if ((last > opsAbove(streamLifetime) ? last : 0n) !== lastCopy)
+    return `the last ops are at seq ${last} and ${lastCopy}`;
+  if ((await lastOpOf(target, stream, opsAbove(streamLifetime))) > 0n)
+    return 'the target has ops that were cut or erased';
+  for await (const segment of segmentsOf(source, stream, streamLifetime)) {
     if (!isSameSegment(segment, await target.lifetime.segmentAbove(stream, segment.after)))
       return `the segment that ends at seq ${segment.last} differs`;
     count('comparedOps', 0);
   }
-  const ids = [stream, highest(idsAbove(life), before.idsThrough), life.floor] as const;
+  const ids = [stream, highest(idsAbove(streamLifetime), before.idsThrough), streamLifetime.floor] as const;
   const digests = await Promise.all([source, target].map(({ transfer }) => digestOf(transfer.keptIds(...ids))));
   return digests[0] === digests[1] ? null : 'the ids of cut ops differ';
 }

@@ -40,27 +40,35 @@ export interface CopyOptions extends MoveEnds {
  */
 export async function copyStream(options: CopyOptions, stream: string, state: MovedStreamState): Promise<void> {
   const { source, target, filler } = options;
-  const { head, life } = state;
+  const { head, life: streamLifetime } = state;
   filler.assertHolds(stream);
-  if (life.version > 0n) await options.enable();
+  if (streamLifetime.version > 0n) await options.enable();
   const had = await target.lifetime.stream(stream);
-  if (opsAbove(life) > 0n) await filler.removeOps(stream, opsAbove(life));
-  if (idsAbove(life) > idsAbove(had)) await filler.removeIds(stream, idsAbove(life));
-  for await (const ids of source.transfer.keptIds(stream, highest(idsAbove(life), had.floor), life.floor)) {
+  if (opsAbove(streamLifetime) > 0n) await filler.removeOps(stream, opsAbove(streamLifetime));
+  if (idsAbove(streamLifetime) > idsAbove(had)) await filler.removeIds(stream, idsAbove(streamLifetime));
+  for await (const ids of source.transfer.keptIds(
+    stream,
+    highest(idsAbove(streamLifetime), had.floor),
+    streamLifetime.floor,
+  )) {
     if (ids.length > 0) await filler.putIds(stream, ids);
     options.count('copiedOps', 0);
   }
   await copyOps(options, stream, state);
   await assertEndFits(options, stream, state);
-  if (life.version !== had.version) await copySegments(options, stream, life);
+  if (streamLifetime.version !== had.version) await copySegments(options, stream, streamLifetime);
   if ((await digestOf(target.transfer.prefixes(stream))) !== state.prefixes)
     for await (const claims of source.transfer.prefixes(stream)) await filler.putPrefixes(stream, claims);
-  await filler.putStream(stream, head, life);
+  await filler.putStream(stream, head, streamLifetime);
 }
 
-async function copyOps(options: CopyOptions, stream: string, { head, life }: MovedStreamState): Promise<void> {
+async function copyOps(
+  options: CopyOptions,
+  stream: string,
+  { head, life: streamLifetime }: MovedStreamState,
+): Promise<void> {
   const { target, filler } = options;
-  const after = highest(opsAbove(life), await lastOpOf(target, stream));
+  const after = highest(opsAbove(streamLifetime), await lastOpOf(target, stream));
   for await (const ops of pagesOf(options, stream, after, head)) {
     await assertFit(options, stream, ops);
     await filler.putOps(stream, ops);
@@ -109,10 +117,14 @@ async function assertFit({ target }: CopyOptions, stream: string, ops: readonly 
 }
 
 /** A SQL store keeps no head above its last op. It would reuse those seqs, although folds have passed them. */
-async function assertEndFits(options: CopyOptions, stream: string, { head, life }: MovedStreamState): Promise<void> {
+async function assertEndFits(
+  options: CopyOptions,
+  stream: string,
+  { head, life: streamLifetime }: MovedStreamState,
+): Promise<void> {
   const { source, target, base, isSealed } = options;
   if (source.lifetime.kind !== 'two_phase' || target.lifetime.kind === 'two_phase' || head <= base) return;
-  const last = highest(await lastOpOf(source, stream), life.erasedThrough);
+  const last = highest(await lastOpOf(source, stream), streamLifetime.erasedThrough);
   if (last >= head) return;
   // An append or an erasure may be in progress.
   const isBurned = isSealed || (await source.opStore.burnedThrough(stream, last)) > last;
@@ -120,9 +132,9 @@ async function assertEndFits(options: CopyOptions, stream: string, { head, life 
     throw new Fault('invalid', `it ends with the burned seqs ${last + 1n} to ${head}: push one more op to it`);
 }
 
-async function copySegments(options: CopyOptions, stream: string, life: StreamLifetime): Promise<void> {
+async function copySegments(options: CopyOptions, stream: string, streamLifetime: StreamLifetime): Promise<void> {
   const { source, target, filler } = options;
-  for await (const segment of segmentsOf(source, stream, life)) {
+  for await (const segment of segmentsOf(source, stream, streamLifetime)) {
     if (!isSameSegment(segment, await target.lifetime.segmentAbove(stream, segment.after)))
       await filler.putSegment(stream, await fittedSegment(options, stream, segment));
     options.count('copiedOps', 0);

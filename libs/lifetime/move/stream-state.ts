@@ -30,13 +30,16 @@ export interface MovedStreamState {
  */
 export async function stateOf(end: MoveEnd, stream: string): Promise<MovedStreamState> {
   const head = await end.opStore.head(stream);
-  const [life, prefixes] = await Promise.all([lifeOf(end, stream), digestOf(end.transfer.prefixes(stream))]);
-  return { head, life, prefixes };
+  const [streamLifetime, prefixes] = await Promise.all([
+    readLifetime(end, stream),
+    digestOf(end.transfer.prefixes(stream)),
+  ]);
+  return { head, life: streamLifetime, prefixes };
 }
 
-export async function lifeOf({ lifetime, transfer }: MoveEnd, stream: string): Promise<StreamLifetime> {
-  const [life, erased] = await Promise.all([lifetime.stream(stream), transfer.erasedThrough(stream)]);
-  return { ...life, erasedThrough: highest(erased, life.erasedThrough) };
+export async function readLifetime({ lifetime, transfer }: MoveEnd, stream: string): Promise<StreamLifetime> {
+  const [streamLifetime, erased] = await Promise.all([lifetime.stream(stream), transfer.erasedThrough(stream)]);
+  return { ...streamLifetime, erasedThrough: highest(erased, streamLifetime.erasedThrough) };
 }
 
 /** The seq of the last op in the database up to `through`, or 0 if there is none. */
@@ -54,15 +57,16 @@ export function seqsIn(
   return lifetime.seqsOf(stream, ids);
 }
 
-export function isEmpty({ head, life, prefixes }: MovedStreamState): boolean {
-  return head === 0n && life.version === 0n && life.erasedThrough === 0n && prefixes === NO_ROWS;
+export function isEmpty({ head, life: streamLifetime, prefixes }: MovedStreamState): boolean {
+  return head === 0n && streamLifetime.version === 0n && streamLifetime.erasedThrough === 0n && prefixes === NO_ROWS;
 }
 
 /** The database has the ops above this seq. Any op at or below it is left over from a cut or an erasure. */
 export const opsAbove = ({ floor, erasedThrough }: StreamLifetime): bigint => highest(floor, erasedThrough);
 
 /** The database has the ids of the cut ops above this seq. */
-export const idsAbove = (life: StreamLifetime): bigint => highest(life.idsForgottenThrough, life.erasedThrough);
+export const idsAbove = (streamLifetime: StreamLifetime): bigint =>
+  highest(streamLifetime.idsForgottenThrough, streamLifetime.erasedThrough);
 
 /** Returns a hash that is equal for equal states. */
 export const printOfState = (state: object): string => hash('sha256', encodeState(state), 'base64url').slice(0, 22);
@@ -86,11 +90,11 @@ export async function digestOf(pages: AsyncIterable<readonly (KeptId | PrefixCla
 export async function* segmentsOf(
   { lifetime }: MoveEnd,
   stream: string,
-  life: StreamLifetime,
+  streamLifetime: StreamLifetime,
 ): AsyncGenerator<Segment> {
-  for (let at = highest(life.erasedThrough, life.ruleDeletedThrough); at < life.listed;) {
+  for (let at = highest(streamLifetime.erasedThrough, streamLifetime.ruleDeletedThrough); at < streamLifetime.listed;) {
     const segment = await lifetime.segmentAbove(stream, at);
-    if (segment === null || segment.last > life.listed) return;
+    if (segment === null || segment.last > streamLifetime.listed) return;
     yield segment;
     at = segment.last;
   }

@@ -128,20 +128,20 @@ class Pages {
    * If continuing fails, the reader gets the fault with its next page.
    */
   async archived([stream, after, limit, bytesMax = PULL_PAGE_BYTES_MAX]: ReadArgs): Promise<SequencedOp[] | null> {
-    const life = await this.#options.lifetime.stream(stream);
-    const from = highest(after, life.erasedThrough);
-    if (from >= life.floor) return null;
-    this.#floors.set(stream, life.floor);
-    if (from < life.ruleDeletedThrough) throw new Gone(life);
+    const state = await this.#options.lifetime.stream(stream);
+    const from = highest(after, state.erasedThrough);
+    if (from >= state.floor) return null;
+    this.#floors.set(stream, state.floor);
+    if (from < state.ruleDeletedThrough) throw new Gone(state);
     const ops: SequencedOp[] = [];
     let bytes = 0;
     for (let sources = 0; sources < SEGMENTS_MAX; sources++) {
       const at = ops.at(-1)?.seq ?? from;
-      const givenUp = givenUpAt(life, at + 1n);
-      if (givenUp !== undefined && sources === 0) throw new Gone(life, givenUp);
+      const givenUp = givenUpAt(state, at + 1n);
+      if (givenUp !== undefined && sources === 0) throw new Gone(state, givenUp);
       if (givenUp !== undefined) break;
       const reading =
-        at < life.floor
+        at < state.floor
           ? this.#segment(stream, at).then((text) => text.ops(at))
           : this.#following([stream, at, limit - ops.length, bytesMax - bytes]);
       for (const one of await (sources === 0 ? reading : reading.catch(() => []))) {
@@ -150,7 +150,7 @@ class Pages {
         ops.push(one);
         if (ops.length >= limit) return ops;
       }
-      if (at >= life.floor || ops.at(-1)?.seq === at) break;
+      if (at >= state.floor || ops.at(-1)?.seq === at) break;
     }
     return ops;
   }
@@ -158,9 +158,9 @@ class Pages {
   /** The fast path for a reader below a known floor: returns the page without decoding its ops. */
   async encoded([stream, after, limit, bytesMax = PULL_PAGE_BYTES_MAX]: ReadArgs): Promise<EncodedPage | null> {
     if (after < 0n || after >= (this.#floors.get(stream) ?? 0n)) return null;
-    const life = await this.#options.lifetime.stream(stream);
-    if (after < highest(life.erasedThrough, life.ruleDeletedThrough) || after >= life.floor) return null;
-    if (givenUpAt(life, after + 1n) !== undefined) return null;
+    const state = await this.#options.lifetime.stream(stream);
+    if (after < highest(state.erasedThrough, state.ruleDeletedThrough) || after >= state.floor) return null;
+    if (givenUpAt(state, after + 1n) !== undefined) return null;
     return (await this.#segment(stream, after)).page(after, limit, bytesMax);
   }
 

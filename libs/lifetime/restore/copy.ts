@@ -112,19 +112,19 @@ export async function repeatErasure(options: LifetimeOptions, log: LogLifetime, 
   // The ops that this log inherited from the erased one end at this base.
   const base = highest(log.unrecovered!, log.bases.find((one) => one > erasure.base) ?? 0n);
   const last = await lastBefore(lifetime, stream, base);
-  const life = await lifetime.stream(stream);
+  const state = await lifetime.stream(stream);
   const end = highest(last, lowest(through, base));
   const isNewer = last > highest(through, erasure.base);
-  if (log.mayHaveForked && last > life.erasedThrough && (life.erasedThrough < through || !isNewer)) {
+  if (log.mayHaveForked && last > state.erasedThrough && (state.erasedThrough < through || !isNewer)) {
     await changeStream(lifetime, stream, () => ({ erasureWarning: 'it was left alone, because its ops may be new' }));
     return;
   }
-  const isKnown = life.listStart >= end || (life.erasedThrough >= end && life.erasedAtMs >= atMs);
+  const isKnown = state.listStart >= end || (state.erasedThrough >= end && state.erasedAtMs >= atMs);
   // On DynamoDB the registry may be from after the erasure, and the ops from before it.
   if (isNewer || (isKnown && (await lifetime.lastOp(stream, end)) === 0n)) {
-    if (lifetime.kind === 'two_phase' && !log.mayHaveForked) await finishErasure(options, stream, life.erasedThrough);
+    if (lifetime.kind === 'two_phase' && !log.mayHaveForked) await finishErasure(options, stream, state.erasedThrough);
     // The queue may have been copied before the erasure, and the log after it.
-    if (life.erasedThrough >= through && life.erasedAtMs < atMs)
+    if (state.erasedThrough >= through && state.erasedAtMs < atMs)
       await changeStream(lifetime, stream, () => ({ erasedAtMs: atMs }));
     return;
   }

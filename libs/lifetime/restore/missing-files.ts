@@ -50,11 +50,11 @@ export async function giveUp(options: LifetimeOptions, stream: string, { isDryRu
     throw new Fault('not_found', `stream ${JSON.stringify(stream)} has never had an op: check its name`);
   return untilSaved(async () => {
     const files = await listedFiles(options, archive, stream);
-    const { life, absent } = files;
+    const { life: state, absent } = files;
     const lost = lostOf(files);
-    const given = { ranges: cutRanges(lost, life.floor), ops: lost.reduce((sum, { ops }) => sum + ops, 0) };
+    const given = { ranges: cutRanges(lost, state.floor), ops: lost.reduce((sum, { ops }) => sum + ops, 0) };
     if (isDryRun || lost.length === 0) return given;
-    return (await lifetime.save(stream, { ...life, givenUp: cutRanges(absent, life.floor) })) && given;
+    return (await lifetime.save(stream, { ...state, givenUp: cutRanges(absent, state.floor) })) && given;
   });
 }
 
@@ -65,12 +65,12 @@ export async function giveUp(options: LifetimeOptions, stream: string, { isDryRu
 export function repairList(options: LifetimeOptions, archive: Archive, stream: string): Promise<Segment[]> {
   return untilSaved(async () => {
     const files = await listedFiles(options, archive, stream);
-    const { life, absent } = files;
-    const stillGivenUp = absent.filter(({ after }) => givenUpAt(life, after + 1n) !== undefined);
-    const givenUp = cutRanges(stillGivenUp, life.floor);
+    const { life: state, absent } = files;
+    const stillGivenUp = absent.filter(({ after }) => givenUpAt(state, after + 1n) !== undefined);
+    const givenUp = cutRanges(stillGivenUp, state.floor);
     const shorter = withoutUncutAbsent(files);
-    if (shorter === null && String(givenUp) === String(life.givenUp ?? [])) return lostOf(files);
-    return (await options.lifetime.save(stream, { ...life, ...shorter, givenUp })) && lostOf(files);
+    if (shorter === null && String(givenUp) === String(state.givenUp ?? [])) return lostOf(files);
+    return (await options.lifetime.save(stream, { ...state, ...shorter, givenUp })) && lostOf(files);
   });
 }
 
@@ -78,10 +78,10 @@ export function repairList(options: LifetimeOptions, archive: Archive, stream: s
  * Shortens the list so that it ends before the first absent segment above the floor. Returns null if there is no such
  * segment.
  */
-function withoutUncutAbsent({ life, segments, absent }: ListedFiles) {
-  const first = absent.find(({ after }) => after >= life.floor);
+function withoutUncutAbsent({ life: state, segments, absent }: ListedFiles) {
+  const first = absent.find(({ after }) => after >= state.floor);
   if (first === undefined) return null;
-  const kept = segments.filter(({ last }) => last > life.floor && last <= first.after);
+  const kept = segments.filter(({ last }) => last > state.floor && last <= first.after);
   return {
     listed: first.after,
     chain: first.prev,

@@ -192,30 +192,30 @@ class Recovery {
     if (erasure === null && names.length === 0) return;
     const stream = erasure?.stream ?? (await this.#streamOf(folder, names));
     if (erasure !== null && base !== null && afterFile === '') await repeatErasure(this.#options, this.#state, erasure);
-    const life = await lifetime.stream(stream);
-    if (life.erasureWarning !== null) this.#warnings.set(stream, life.erasureWarning);
+    const state = await lifetime.stream(stream);
+    if (state.erasureWarning !== null) this.#warnings.set(stream, state.erasureWarning);
     // These ops must not come back, and their ids would not keep them out.
     const from = highest(
-      life.erasedThrough,
-      life.ruleDeletedThrough,
-      life.idsForgottenThrough,
+      state.erasedThrough,
+      state.ruleDeletedThrough,
+      state.idsForgottenThrough,
       erasure?.through ?? 0n,
       erasure?.base ?? 0n,
     );
     if (base !== null && !this.#request.skipsMissing)
       assertWhole(folder, names, highest(from, await lastBefore(lifetime, stream, base)));
-    const whole = await this.#wholeThrough(stream, life);
+    const whole = await this.#wholeThrough(stream, state);
     let forgotten: ReadonlySet<string> | undefined;
     for (const name of names.filter((one) => one > afterFile && rangeOf(one)!.last > from)) {
       const { after, last } = rangeOf(name)!;
       const listed = last <= whole && (await lifetime.segmentAbove(stream, after));
       if (!listed || fileOf(stream, listed) !== `${folder}/${name}`) {
-        forgotten ??= await this.#forgottenSinceFork(stream, life, names);
+        forgotten ??= await this.#forgottenSinceFork(stream, state, names);
         await this.#append(stream, (await this.#read(folder, name)).text, from, forgotten);
       }
       if (this.#endsAt(`${folder}/${name}`)) return;
     }
-    if (life.listStart < life.erasedThrough) {
+    if (state.listStart < state.erasedThrough) {
       await purge(this.#options, stream);
       this.#step.erased++;
     } else if (await purgeAgain(this.#options, this.#archive, stream)) this.#step.erased++;

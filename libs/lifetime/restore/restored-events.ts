@@ -87,8 +87,8 @@ export async function seqsOfEvents(
 export const arrivalWithoutId = (op: Op): number => (namesOf(op).length > 0 && Date.parse(op.wallClock)) || 0;
 
 /** The `deletedEvents` after the segment is deleted. Where an arrival was not noted, the present is a safe bound. */
-export function deletedEventsWith(life: StreamLifetime, segment: Segment, nowMs: number): SeqAtTime {
-  const { deletedEvents, floor, erasedThrough } = life;
+export function deletedEventsWith(state: StreamLifetime, segment: Segment, nowMs: number): SeqAtTime {
+  const { deletedEvents, floor, erasedThrough } = state;
   const earlierMs = floor <= erasedThrough ? 0 : deletedEvents?.seq === floor ? deletedEvents.atMs : nowMs;
   return { seq: segment.last, atMs: Math.max(earlierMs, segment.newestEventMs ?? nowMs) };
 }
@@ -113,7 +113,7 @@ async function withOwnIds(
   const ids = ops.flatMap(namesOf);
   if (ids.length === 0) return ops;
   const places = await lifetime.seqsOf(stream, ids);
-  let life: StreamLifetime | undefined;
+  let state: StreamLifetime | undefined;
   const idOf = async (op: Op): Promise<string> => {
     const [plain, suffixed] = namesOf(op);
     if (plain === undefined || suffixed === undefined) return op.opId;
@@ -123,8 +123,8 @@ async function withOwnIds(
     const [stored] = await log.readAhead(stream, seq - 1n, 1);
     if (stored?.op?.opId === plain) return stored.op.wallClock === op.wallClock ? plain : suffixed;
     // The op is gone, but an event that is newer than all deleted ones cannot be its repeat.
-    if (life === undefined || life.ruleDeletedThrough < seq) life = await lifetime.stream(stream);
-    const { deletedEvents: deleted } = life;
+    if (state === undefined || state.ruleDeletedThrough < seq) state = await lifetime.stream(stream);
+    const { deletedEvents: deleted } = state;
     return deleted !== undefined && seq <= deleted.seq && arrivalWithoutId(op) > deleted.atMs ? suffixed : op.opId;
   };
   const named: Op[] = [];

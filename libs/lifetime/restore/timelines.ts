@@ -91,10 +91,10 @@ export class Timelines {
 
   async erasure(stream: string): Promise<Pick<StreamLifetime, 'erasedThrough' | 'erasedAgainThrough'>> {
     const { database, lifetime } = this.#options;
-    const life = await lifetime.stream(stream);
-    if (lifetime.kind === 'two_phase' || (await lifetime.log()) !== null) return life;
+    const state = await lifetime.stream(stream);
+    if (lifetime.kind === 'two_phase' || (await lifetime.log()) !== null) return state;
     // Without retention and archive, only the database knows of an erasure.
-    return { ...life, erasedThrough: await database.floor(stream) };
+    return { ...state, erasedThrough: await database.floor(stream) };
   }
 
   /**

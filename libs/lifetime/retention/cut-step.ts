@@ -92,17 +92,17 @@ export function isFull({ ops, bytes, burned }: SegmentDraft, segmentOps: number)
 
 /** Decides what happens to the oldest segment above the floor. Returns null if nothing is due. */
 function stepOfOldest(facts: CutFacts): CutStep | null {
-  const { life, rule, oldest: segment, compared } = facts;
-  if (life.floor >= life.listed) return null;
+  const { life: state, rule, oldest: segment, compared } = facts;
+  if (state.floor >= state.listed) return null;
   if (segment === undefined) return { kind: 'read', what: 'oldest' };
   // A backup of a two-phase store may have the end of the list without one of its segments.
-  const isTorn = segment === null || segment.after > life.floor;
+  const isTorn = segment === null || segment.after > state.floor;
   if (isTorn && facts.store === 'two_phase') return { kind: 'unlist_torn' };
   if (segment === null) return null;
   if (segment.digest === null && !rule.deletes) return { kind: 'unlist_fileless', segment };
 
-  const isBegun = segment.after < life.floor;
-  const isDue = isBegun || segment.last <= facts.aged || isSurplus(life, rule, segment);
+  const isBegun = segment.after < state.floor;
+  const isDue = isBegun || segment.last <= facts.aged || isSurplus(state, rule, segment);
   if (!isDue) return null;
   // The newest op always stays. After a failover it may be lower than the head was when the work began.
   if (facts.newestOp === undefined) return { kind: 'read', what: 'newestOp' };
@@ -117,13 +117,13 @@ function stepOfOldest(facts: CutFacts): CutStep | null {
 
 /** The next segment is listed when its ops are due by their age, or when it is full. */
 function stepOfListing(facts: CutFacts): CutStep {
-  const { life, rule, head, segmentOps, agedDraft, longestDraft } = facts;
-  if (facts.aged > life.listed && !facts.isHeld) {
+  const { life: state, rule, head, segmentOps, agedDraft, longestDraft } = facts;
+  if (facts.aged > state.listed && !facts.isHeld) {
     if (agedDraft === undefined) return { kind: 'read', what: 'agedDraft' };
     if (agedDraft.ops > 0) return { kind: 'write_segment', draft: agedDraft };
   }
   const wantsFullSegments = rule.deletes ? Math.min(rule.ops, rule.bytes) < Infinity : facts.hasArchive;
-  if (!wantsFullSegments || head < life.lookAt) return { kind: 'done' };
+  if (!wantsFullSegments || head < state.lookAt) return { kind: 'done' };
   if (longestDraft === undefined) return { kind: 'read', what: 'longestDraft' };
   if (isFull(longestDraft, segmentOps)) return { kind: 'write_segment', draft: longestDraft };
   if (facts.hasUnreadable) return { kind: 'done' };

@@ -107,8 +107,8 @@ export class StreamCut {
   async note(): Promise<void> {
     const atMs = this.#options.clock.now();
     const ruled = { head: this.#head, rule: this.#rule };
-    const life = await changeStream(this.#options.lifetime, this.#stream, (life) => headNote(life, ruled, atMs));
-    this.#aged = agedThrough(life, this.#rule, this.#head, atMs);
+    const state = await changeStream(this.#options.lifetime, this.#stream, (state) => headNote(state, ruled, atMs));
+    this.#aged = agedThrough(state, this.#rule, this.#head, atMs);
   }
 
   /**
@@ -117,34 +117,34 @@ export class StreamCut {
    */
   async run(mayGoOn: () => Promise<boolean>): Promise<number> {
     while (await mayGoOn()) {
-      const life = await this.#options.lifetime.stream(this.#stream);
-      const step = await this.#decide(life);
+      const state = await this.#options.lifetime.stream(this.#stream);
+      const step = await this.#decide(state);
       switch (step.kind) {
         case 'erased':
           return 0;
         case 'sweep':
-          await this.#sweep!.step(life, step.last);
+          await this.#sweep!.step(state, step.last);
           break;
         case 'unlist_torn':
-          await this.#unlistTorn(life);
+          await this.#unlistTorn(state);
           break;
         case 'unlist_fileless':
-          await this.#unlist(life, step.segment, 'its rule archives now');
+          await this.#unlist(state, step.segment, 'its rule archives now');
           break;
         case 'compare':
-          await this.#compare(life, step.segment);
+          await this.#compare(state, step.segment);
           break;
         case 'cut':
-          await this.#cut(life, step.segment, step.seqs);
+          await this.#cut(state, step.segment, step.seqs);
           break;
         case 'delete':
-          await this.#delete(life, step.segment);
+          await this.#delete(state, step.segment);
           break;
         case 'write_segment':
-          await this.#writeSegment(life, step.draft);
+          await this.#writeSegment(state, step.draft);
           break;
         case 'look_later':
-          if (await this.#save({ ...life, lookAt: step.lookAt })) return this.#finish(mayGoOn);
+          if (await this.#save({ ...state, lookAt: step.lookAt })) return this.#finish(mayGoOn);
           break;
         case 'done':
           return this.#finish(mayGoOn);
@@ -156,12 +156,12 @@ export class StreamCut {
   }
 
   /** Reads what `nextStep` asks for, until it has decided. Writes nothing. */
-  async #decide(life: StreamLifetime): Promise<Exclude<CutStep, { kind: 'read' }>> {
+  async #decide(state: StreamLifetime): Promise<Exclude<CutStep, { kind: 'read' }>> {
     let readings: Readings = {};
     for (;;) {
       const step = nextStep({
         ...readings,
-        life,
+        life: state,
         rule: this.#rule,
         store: this.#options.lifetime.kind,
         hasArchive: this.#options.archive !== null,
@@ -173,21 +173,21 @@ export class StreamCut {
         hasUnreadable: this.#unreadable !== null,
       });
       if (step.kind !== 'read') return step;
-      readings = { ...readings, ...(await this.#read(step.what, life, readings)) };
+      readings = { ...readings, ...(await this.#read(step.what, state, readings)) };
     }
   }
 
-  async #read(what: keyof Readings, life: StreamLifetime, { oldest }: Readings): Promise<Readings> {
+  async #read(what: keyof Readings, state: StreamLifetime, { oldest }: Readings): Promise<Readings> {
     const { lifetime, clock } = this.#options;
     switch (what) {
       case 'unswept':
-        return { unswept: await lifetime.lastOp(this.#stream, life.floor) };
+        return { unswept: await lifetime.lastOp(this.#stream, state.floor) };
       case 'oldest':
-        return { oldest: await lifetime.segmentAbove(this.#stream, life.floor) };
+        return { oldest: await lifetime.segmentAbove(this.#stream, state.floor) };
       case 'newestOp':
         return { newestOp: await lifetime.lastOp(this.#stream, I64_MAX) };
       case 'holders': {
-        const holders = await this.#holdersOf(this.#stream, life);
+        const holders = await this.#holdersOf(this.#stream, state);
         const table = await new Layouts(this.#options.database).tableOfPartition(this.#stream);
         // Whoever reads the table, and has not begun this partition, needs all of it (PAR-7).
         for (const one of table === null ? [] : await this.#holdersOf(table, await lifetime.stream(table)))
@@ -195,33 +195,33 @@ export class StreamCut {
             holders.push({ ...one, through: 0n });
         // Holders are read only when the oldest segment is due, so it is known here.
         const by = holderOf(oldest!, holders);
-        this.held = by ? { by, sinceMs: life.heldSinceMs ?? clock.now() } : null;
+        this.held = by ? { by, sinceMs: state.heldSinceMs ?? clock.now() } : null;
         return { holders };
       }
       case 'agedDraft':
-        return { agedDraft: await this.#draft(life, this.#aged, await this.#draftOps(life)) };
+        return { agedDraft: await this.#draft(state, this.#aged, await this.#draftOps(state)) };
       case 'longestDraft':
-        return { longestDraft: await this.#draft(life, this.#head - 1n, await this.#draftOps(life)) };
+        return { longestDraft: await this.#draft(state, this.#head - 1n, await this.#draftOps(state)) };
     }
   }
 
-  async #holdersOf(stream: string, life: StreamLifetime): Promise<Holder[]> {
-    const holders = holdersOf(life, (await enabledLog(this.#options.lifetime)).folds, this.#options.clock.now());
+  async #holdersOf(stream: string, state: StreamLifetime): Promise<Holder[]> {
+    const holders = holdersOf(state, (await enabledLog(this.#options.lifetime)).folds, this.#options.clock.now());
     // Consumers must be read after the lifetime: see `keepingAbove`. They can read archived ops, so they hold back only
     // a deletion.
     const consumers = this.#rule.deletes ? await this.#options.consumers.ofStream(stream) : [];
-    return [...holders, ...consumers.map((consumer) => consumerHolder(consumer, life))];
+    return [...holders, ...consumers.map((consumer) => consumerHolder(consumer, state))];
   }
 
   /**
    * Compares the file with the database. The segment is written again if they differ, if either is damaged, or if the
    * file is in cold storage.
    */
-  async #compare(life: StreamLifetime, segment: Segment): Promise<void> {
+  async #compare(state: StreamLifetime, segment: Segment): Promise<void> {
     try {
-      let chain = await this.#chainAtFloor(life, segment);
+      let chain = await this.#chainAtFloor(state, segment);
       const seqs: bigint[] = [];
-      await this.#eachOp(life.floor, segment.last, (op) => {
+      await this.#eachOp(state.floor, segment.last, (op) => {
         chain = chained(chain, lineOf(op));
         seqs.push(op.seq);
         return seqs.length <= segment.ops;
@@ -231,7 +231,7 @@ export class StreamCut {
       this.#compared = { segment, seqs };
     } catch (thrown) {
       if (asFault(thrown).code !== 'corrupt' && !(thrown instanceof ColdFile)) throw thrown;
-      await this.#unlist(life, segment, asFault(thrown).message);
+      await this.#unlist(state, segment, asFault(thrown).message);
     }
   }
 
@@ -247,52 +247,52 @@ export class StreamCut {
   }
 
   /** Takes the oldest segment above the floor and all later ones off the list, so that they are written again. */
-  async #unlist(life: StreamLifetime, segment: Pick<Segment, 'after' | 'prev'>, reason: string): Promise<void> {
+  async #unlist(state: StreamLifetime, segment: Pick<Segment, 'after' | 'prev'>, reason: string): Promise<void> {
     const { version, erasedThrough } = await this.#options.lifetime.stream(this.#stream);
-    if (version !== life.version || erasedThrough !== life.erasedThrough) return;
-    if (segment.after < life.floor || this.#hasUnlisted) throw new Fault('corrupt', reason);
+    if (version !== state.version || erasedThrough !== state.erasedThrough) return;
+    if (segment.after < state.floor || this.#hasUnlisted) throw new Fault('corrupt', reason);
     this.#options.log.warn({ stream: this.#stream, reason }, 'segments are written again from the database');
     const emptied = { listed: segment.after, chain: segment.prev, keptOps: 0, keptBytes: 0, lookAt: 0n };
-    this.#hasUnlisted = await this.#save({ ...life, ...emptied });
+    this.#hasUnlisted = await this.#save({ ...state, ...emptied });
   }
 
   /** A backup of DynamoDB may have the end of the list without its segment. */
-  async #unlistTorn(life: StreamLifetime): Promise<void> {
-    const { floor, listStart } = life;
+  async #unlistTorn(state: StreamLifetime): Promise<void> {
+    const { floor, listStart } = state;
     const before = floor > listStart ? await this.#options.lifetime.segmentAbove(this.#stream, floor - 1n) : null;
     const reason = `no segment is listed for seq ${floor + 1n}`;
-    return this.#unlist(life, { after: floor, prev: before?.chain ?? CHAIN_START }, reason);
+    return this.#unlist(state, { after: floor, prev: before?.chain ?? CHAIN_START }, reason);
   }
 
-  async #cut(life: StreamLifetime, segment: Segment, seqs: readonly bigint[]): Promise<void> {
-    const first = seqs.findIndex((seq) => seq > life.floor);
-    const { ops, packedOps } = await this.#pace('cut', life.floor);
+  async #cut(state: StreamLifetime, segment: Segment, seqs: readonly bigint[]): Promise<void> {
+    const first = seqs.findIndex((seq) => seq > state.floor);
+    const { ops, packedOps } = await this.#pace('cut', state.floor);
     const partOps = this.#options.partOps ?? Math.max(ops, packedOps);
     const part = seqs.slice(first, this.#options.lifetime.kind === 'two_phase' ? undefined : first + partOps);
-    const next = { ...raised(life, segment, part.at(-1)!), archivedOps: life.archivedOps + part.length };
-    if (await this.#save(next, { cut: { after: life.floor } })) this.#options.metrics.cut('archived', part.length);
+    const next = { ...raised(state, segment, part.at(-1)!), archivedOps: state.archivedOps + part.length };
+    if (await this.#save(next, { cut: { after: state.floor } })) this.#options.metrics.cut('archived', part.length);
   }
 
-  async #delete(life: StreamLifetime, segment: Segment): Promise<void> {
+  async #delete(state: StreamLifetime, segment: Segment): Promise<void> {
     // Claims are answered from the segment, and a restored table may lack some of its ops.
     if (segment.prints && (await enabledLog(this.#options.lifetime)).bases.some((base) => segment.last <= base)) {
       const { chain } = await this.#draft(
-        { ...life, listed: segment.after, chain: segment.prev },
+        { ...state, listed: segment.after, chain: segment.prev },
         segment.last,
         Infinity,
       );
-      if (chain !== segment.chain) return this.#unlist(life, segment, 'the restored database differs');
+      if (chain !== segment.chain) return this.#unlist(state, segment, 'the restored database differs');
     }
     const snapshot = this.#rule.snapshot?.replaceAll('{stream}', encodeURIComponent(this.#stream)) ?? null;
-    const deletedEvents = deletedEventsWith(life, segment, this.#options.clock.now());
+    const deletedEvents = deletedEventsWith(state, segment, this.#options.clock.now());
     const next = {
-      ...raised(life, segment, segment.last),
+      ...raised(state, segment, segment.last),
       ruleDeletedThrough: segment.last,
       deletedEvents,
       snapshot,
       archivedOps: 0,
     };
-    if (await this.#save(next, { cut: { after: life.floor } })) this.#options.metrics.cut('deleted', segment.ops);
+    if (await this.#save(next, { cut: { after: state.floor } })) this.#options.metrics.cut('deleted', segment.ops);
   }
 
   /** To catch up, a deleting rule takes larger segments of ops that are in packs, which are cheap to remove. */
@@ -302,9 +302,9 @@ export class StreamCut {
     return Math.max(this.#segmentOps, this.#isBehind ? packedOps : 0);
   }
 
-  async #draft(life: StreamLifetime, through: bigint, opsMax: number): Promise<SegmentDraft> {
-    const draft = (this.#drafted = new SegmentDraft(life.listed, life.chain, this.#drafted));
-    await this.#eachOp(life.listed, through, (op) => {
+  async #draft(state: StreamLifetime, through: bigint, opsMax: number): Promise<SegmentDraft> {
+    const draft = (this.#drafted = new SegmentDraft(state.listed, state.chain, this.#drafted));
+    await this.#eachOp(state.listed, through, (op) => {
       draft.add(op.seq, lineOf(op));
       if (this.#rule.deletes) draft.newestEventMs = Math.max(draft.newestEventMs, arrivalWithoutId(op.op));
       return !isFull(draft, opsMax);
@@ -315,10 +315,10 @@ export class StreamCut {
     return draft;
   }
 
-  async #writeSegment(life: StreamLifetime, draft: SegmentDraft): Promise<void> {
+  async #writeSegment(state: StreamLifetime, draft: SegmentDraft): Promise<void> {
     const { lifetime, archive } = this.#options;
     // If another relay has cut in the meantime, the draft has mistaken those ops for burned seqs.
-    if ((await lifetime.stream(this.#stream)).listed !== life.listed) return;
+    if ((await lifetime.stream(this.#stream)).listed !== state.listed) return;
     const { deletes } = this.#rule;
     if (archive !== null && !deletes && !this.hasWrittenFiles) await noteLayout(this.#options, archive, this.#stream);
     const content = lifetime.kind === 'two_phase' && {
@@ -354,20 +354,20 @@ export class StreamCut {
     const { lifetime, clock } = this.#options;
     const { idsMs } = this.#rule;
     const heldSinceMs = this.held?.sinceMs ?? null;
-    const life = await changeStream(lifetime, this.#stream, (life) => {
-      const floors = noted(life.floors, { atMs: clock.now(), seq: life.floor }, idsMs);
-      return floors === life.floors && heldSinceMs === life.heldSinceMs ? null : { floors, heldSinceMs };
+    const state = await changeStream(lifetime, this.#stream, (state) => {
+      const floors = noted(state.floors, { atMs: clock.now(), seq: state.floor }, idsMs);
+      return floors === state.floors && heldSinceMs === state.heldSinceMs ? null : { floors, heldSinceMs };
     });
-    const expired = reachedBy(life.floors, clock.now() - idsMs);
+    const expired = reachedBy(state.floors, clock.now() - idsMs);
     if (expired > 0n) {
       await changeStream(lifetime, this.#stream, () => ({ idsForgottenThrough: expired }));
       await lifetime.forgetIds(this.#stream, expired, mayGoOn);
-      await changeStream(lifetime, this.#stream, (life) => ({
-        floors: life.floors.filter(({ seq }) => seq > expired),
+      await changeStream(lifetime, this.#stream, (state) => ({
+        floors: state.floors.filter(({ seq }) => seq > expired),
       }));
     }
     if (this.#unreadable !== null) throw this.#unreadable;
-    return this.held ? 0 : restMs(life, this.#rule, this.#head);
+    return this.held ? 0 : restMs(state, this.#rule, this.#head);
   }
 
   /**
@@ -400,9 +400,9 @@ export class StreamCut {
     return pace;
   }
 
-  async #save(life: StreamLifetime, effect?: LifetimeEffect): Promise<boolean> {
+  async #save(state: StreamLifetime, effect?: LifetimeEffect): Promise<boolean> {
     const startedAtMs = this.#options.clock.monotonic();
-    const isSaved = await this.#options.lifetime.save(this.#stream, life, effect);
+    const isSaved = await this.#options.lifetime.save(this.#stream, state, effect);
     await this.#rest(startedAtMs);
     return isSaved;
   }
@@ -414,7 +414,7 @@ export class StreamCut {
   }
 }
 
-function raised(life: StreamLifetime, { last, ops, bytes }: Segment, floor: bigint): StreamLifetime {
-  const kept = floor < last ? {} : { keptOps: life.keptOps - ops, keptBytes: life.keptBytes - bytes };
-  return { ...life, ...kept, floor, heldSinceMs: null };
+function raised(state: StreamLifetime, { last, ops, bytes }: Segment, floor: bigint): StreamLifetime {
+  const kept = floor < last ? {} : { keptOps: state.keptOps - ops, keptBytes: state.keptBytes - bytes };
+  return { ...state, ...kept, floor, heldSinceMs: null };
 }

@@ -28,13 +28,13 @@ export function noted(notes: readonly SeqAtTime[], note: SeqAtTime, ageMs: numbe
 
 /** Returns the change that records the time of this head, or null if there is nothing to save. */
 export function headNote(
-  life: StreamLifetime,
+  state: StreamLifetime,
   { head, rule }: { readonly head: bigint; readonly rule: RetentionRule },
   atMs: number,
 ): Pick<StreamLifetime, 'heads'> | null {
-  const heads = noted(life.heads, { atMs, seq: head }, rule.ageMs);
+  const heads = noted(state.heads, { atMs, seq: head }, rule.ageMs);
   // Folds report only streams that have a stored lifetime.
-  return heads === life.heads && life.version > 0n ? null : { heads };
+  return heads === state.heads && state.version > 0n ? null : { heads };
 }
 
 /** Whether the time of the floor has to be noted, or the ids of cut ops have to be forgotten. */
@@ -89,11 +89,11 @@ export interface Holder extends Hold {
  * Returns who needs which ops of the stream (LIF-4). A registered fold that has not reported on the stream needs all of
  * them.
  */
-export function holdersOf(life: StreamLifetime, folds: readonly string[], nowMs: number): Holder[] {
-  const throughOf = (name: string) => life.folds.find((fold) => fold.name === name)?.through ?? 0n;
+export function holdersOf(state: StreamLifetime, folds: readonly string[], nowMs: number): Holder[] {
+  const throughOf = (name: string) => state.folds.find((fold) => fold.name === name)?.through ?? 0n;
   return [
     ...folds.map((name): Holder => ({ kind: 'fold', name, through: throughOf(name), untilMs: null })),
-    ...life.readers.filter(({ untilMs }) => untilMs > nowMs).map((reader): Holder => ({ kind: 'reader', ...reader })),
+    ...state.readers.filter(({ untilMs }) => untilMs > nowMs).map((reader): Holder => ({ kind: 'reader', ...reader })),
   ];
 }
 

@@ -21,9 +21,9 @@ export interface Erasure {
  * that erasure. It is idempotent.
  */
 export async function purge({ lifetime, archive }: LifetimeOptions, stream: string): Promise<bigint> {
-  const { listStart } = await changeStream(lifetime, stream, (life) => {
+  const { listStart } = await changeStream(lifetime, stream, (state) => {
     const { version, listStart, erasedThrough, erasedAtMs, erasedAgainThrough, erasureWarning, folds, readers, jumps } =
-      life;
+      state;
     const kept = { version, erasedThrough, erasedAtMs, erasedAgainThrough, erasureWarning, folds, readers, jumps };
     return listStart === erasedThrough
       ? null

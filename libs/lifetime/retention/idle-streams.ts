@@ -22,28 +22,28 @@ export interface RuledStream extends StreamHead {
 export async function withoutIdle(options: CutOptions, page: readonly RuledStream[]): Promise<RuledStream[]> {
   const nowMs = options.clock.now();
   const ruled = new Map(page.map((one) => [one.stream, one]));
-  const lives = await readLifetimes(options, [...ruled.keys()]);
-  await changeEach(options, lives, (life, stream) => headNote(life, ruled.get(stream)!, nowMs));
+  const states = await readLifetimes(options, [...ruled.keys()]);
+  await changeEach(options, states, (state, stream) => headNote(state, ruled.get(stream)!, nowMs));
 
   const readings = new Map<string, Readings>();
   const stepOf = (stream: string) =>
-    firstStep(options, ruled.get(stream)!, lives.get(stream)!, readings.get(stream), nowMs);
+    firstStep(options, ruled.get(stream)!, states.get(stream)!, readings.get(stream), nowMs);
   const needing = (...wanted: (keyof Readings)[]) =>
     page.filter(({ stream }) => {
       const step = stepOf(stream);
       return step.kind === 'read' && wanted.includes(step.what);
     });
 
-  const listing = needing('oldest').map(({ stream }) => ({ stream, after: lives.get(stream)!.floor }));
+  const listing = needing('oldest').map(({ stream }) => ({ stream, after: states.get(stream)!.floor }));
   const oldest: (Segment | null)[] = await options.lifetime.segmentsAbove(listing);
   for (const [nth, { stream }] of listing.entries()) readings.set(stream, { oldest: oldest[nth] ?? null });
 
   const ends = needing('agedDraft', 'longestDraft');
-  const ranges = ends.map(({ stream, head }) => ({ stream, after: lives.get(stream)!.listed, through: head - 1n }));
+  const ranges = ends.map(({ stream, head }) => ({ stream, after: states.get(stream)!.listed, through: head - 1n }));
   const steps = new Map<string, CutStep>();
   for await (const { stream, after, ops } of shortRanges(options, ranges)) {
     if (!ops.every((one) => one.op !== null)) continue;
-    const draft = new SegmentDraft(after, lives.get(stream)!.chain);
+    const draft = new SegmentDraft(after, states.get(stream)!.chain);
     for (const op of ops) draft.add(op.seq, lineOf(op));
     const before = readings.get(stream);
     // If the range has no ops, the draft of its old ops is empty too.
@@ -54,11 +54,11 @@ export async function withoutIdle(options: CutOptions, page: readonly RuledStrea
 
   const busy = page.filter(({ stream, rule }) => {
     const { kind } = steps.get(stream) ?? stepOf(stream);
-    const life = lives.get(stream)!;
-    return (kind !== 'done' && kind !== 'look_later') || life.heldSinceMs !== null || hasIdsWork(life, rule, nowMs);
+    const state = states.get(stream)!;
+    return (kind !== 'done' && kind !== 'look_later') || state.heldSinceMs !== null || hasIdsWork(state, rule, nowMs);
   });
-  const decidedAt = new Map([...lives].map(([stream, { version }]) => [stream, version]));
-  await changeEach(options, lives, ({ version }, stream) => {
+  const decidedAt = new Map([...states].map(([stream, { version }]) => [stream, version]));
+  await changeEach(options, states, ({ version }, stream) => {
     const step = steps.get(stream);
     return step?.kind === 'look_later' && version === decidedAt.get(stream) ? { lookAt: step.lookAt } : null;
   });
@@ -68,19 +68,19 @@ export async function withoutIdle(options: CutOptions, page: readonly RuledStrea
 function firstStep(
   options: CutOptions,
   { head, rule }: RuledStream,
-  life: StreamLifetime,
+  state: StreamLifetime,
   readings: Readings | undefined,
   nowMs: number,
 ): CutStep {
   return nextStep({
     ...readings,
-    life,
+    life: state,
     rule,
     store: options.lifetime.kind,
     hasArchive: options.archive !== null,
     segmentOps: segmentOpsOf(options, rule),
     head,
-    aged: agedThrough(life, rule, head, nowMs),
+    aged: agedThrough(state, rule, head, nowMs),
     compared: null,
     isHeld: false,
     hasUnreadable: false,

@@ -25,21 +25,21 @@ export async function keepingAbove<T>(
   const name = `consumer:${randomToken(random)}`;
   const othersOf = ({ readers }: StreamLifetime) =>
     readers.filter((reader) => reader.name !== name && reader.untilMs > clock.now());
-  const isBelowDeleted = (life: StreamLifetime): boolean =>
-    highest(cursor, life.erasedThrough) < life.ruleDeletedThrough;
+  const isBelowDeleted = (state: StreamLifetime): boolean =>
+    highest(cursor, state.erasedThrough) < state.ruleDeletedThrough;
 
   if (await mayBeCut(options, stream)) {
-    await changeStream(lifetime, stream, (life) => {
-      if (isBelowDeleted(life)) throw new Gone(life);
-      return { readers: [...othersOf(life), { name, through: cursor, untilMs: clock.now() + HOLD_MS }] };
+    await changeStream(lifetime, stream, (state) => {
+      if (isBelowDeleted(state)) throw new Gone(state);
+      return { readers: [...othersOf(state), { name, through: cursor, untilMs: clock.now() + HOLD_MS }] };
     });
   }
   // If this throws, the row may still be written later, so the lease runs out by itself.
   const result = await write();
   if (!(await mayBeCut(options, stream))) return result;
-  const life = await changeStream(lifetime, stream, (life) => ({ readers: othersOf(life) }));
-  if (!isBelowDeleted(life)) return result;
-  const what = `the cursor was set, but ops up to ${life.ruleDeletedThrough} were deleted meanwhile`;
+  const state = await changeStream(lifetime, stream, (state) => ({ readers: othersOf(state) }));
+  if (!isBelowDeleted(state)) return result;
+  const what = `the cursor was set, but ops up to ${state.ruleDeletedThrough} were deleted meanwhile`;
   throw new Fault('gone', `${what}: move the consumer to that seq`, { outcome: 'done' });
 }
 

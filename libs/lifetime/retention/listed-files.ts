@@ -52,20 +52,20 @@ export async function listedFiles(
   archive: Archive,
   stream: string,
 ): Promise<ListedFiles> {
-  const life = await lifetime.stream(stream);
+  const state = await lifetime.stream(stream);
   const listed: Segment[] = [];
-  for (let at = goneThrough(life); at < life.listed;) {
+  for (let at = goneThrough(state); at < state.listed;) {
     const segment = await lifetime.segmentAbove(stream, at);
-    if (segment === null || segment.last > life.listed) break;
+    if (segment === null || segment.last > state.listed) break;
     listed.push(segment);
     at = segment.last;
   }
-  if (listed.length === 0) return { life, segments: [], absent: [] };
+  if (listed.length === 0) return { life: state, segments: [], absent: [] };
   // A file is stored before it is listed, so only an erasure can have removed one in between.
   const absent = await absentOf(archive, stream, listed);
   const { erasedThrough } = await lifetime.stream(stream);
   const isKept = ({ last }: Segment) => last > erasedThrough;
-  return { life, segments: listed.filter(isKept), absent: absent.filter(isKept) };
+  return { life: state, segments: listed.filter(isKept), absent: absent.filter(isKept) };
 }
 
 /** Returns the given-up range that contains this seq. */
@@ -74,8 +74,8 @@ export function givenUpAt({ givenUp }: Pick<StreamLifetime, 'givenUp'>, seq: big
 }
 
 /** The absent segments that nobody has given up. */
-export function missingOf({ life, absent }: ListedFiles): Segment[] {
-  return absent.filter(({ after }) => givenUpAt(life, after + 1n) === undefined);
+export function missingOf({ life: state, absent }: ListedFiles): Segment[] {
+  return absent.filter(({ after }) => givenUpAt(state, after + 1n) === undefined);
 }
 
 /** Returns the missing segments whose ops have left the database, so that their readers fail. */

@@ -33,9 +33,9 @@ export class NamedReaders {
     await enabledLog(lifetime);
     if ((await database.head(stream)) === 0n) throw new Fault('not_found', 'the stream has no ops yet');
     const untilMs = clock.now() + leaseMs;
-    await changeStream(lifetime, stream, (life) => {
-      if (highest(through, life.erasedThrough) < life.ruleDeletedThrough) throw new Gone(life);
-      const others = life.readers.filter((reader) => reader.name !== name && reader.untilMs > clock.now());
+    await changeStream(lifetime, stream, (state) => {
+      if (highest(through, state.erasedThrough) < state.ruleDeletedThrough) throw new Gone(state);
+      const others = state.readers.filter((reader) => reader.name !== name && reader.untilMs > clock.now());
       if (others.length >= NAMES_MAX)
         throw new Fault('conflict', `the stream has ${NAMES_MAX} named readers: remove one, or let its lease end`);
       return { readers: [...others, { name, through, untilMs }] };
@@ -68,11 +68,11 @@ export class NamedReaders {
     const { folds } = await enabledLog(lifetime);
     const page = await database.streams(after, limit, order);
     const streams: StreamHolders[] = [];
-    const lives = await lifetime.streams(page.map(({ stream }) => stream));
+    const states = await lifetime.streams(page.map(({ stream }) => stream));
     for (const [nth, { stream, head }] of page.entries()) {
-      const life = lives[nth]!;
-      if (life.version > 0n)
-        streams.push({ stream, head, floor: life.floor, holders: holdersOf(life, folds, clock.now()) });
+      const state = states[nth]!;
+      if (state.version > 0n)
+        streams.push({ stream, head, floor: state.floor, holders: holdersOf(state, folds, clock.now()) });
     }
     return { folds, streams, next: page.length < limit ? null : (page.at(-1)?.stream ?? null) };
   }
@@ -204,15 +204,15 @@ export class FoldReporter {
     // After lost commits, the rebuild that repairs the view needs all ops.
     for (const { stream, mark } of page) if (awaitsTimeline(mark, this.#base)) reached.set(stream, 0n);
     const reportedIn = ({ folds }: StreamLifetime) => folds.find((fold) => fold.name === name)?.through ?? 0n;
-    const lives = await readLifetimes(this.#options, [...reached.keys()]);
-    await changeEach(this.#options, lives, (life, stream) => {
-      const through = lowest(reached.get(stream)!, this.#before.get(stream) ?? reportedIn(life));
-      if (life.version === 0n || through === reportedIn(life)) return null;
-      return { folds: [...life.folds.filter((fold) => fold.name !== name), { name, through }] };
+    const states = await readLifetimes(this.#options, [...reached.keys()]);
+    await changeEach(this.#options, states, (state, stream) => {
+      const through = lowest(reached.get(stream)!, this.#before.get(stream) ?? reportedIn(state));
+      if (state.version === 0n || through === reportedIn(state)) return null;
+      return { folds: [...state.folds.filter((fold) => fold.name !== name), { name, through }] };
     });
-    for (const [stream, life] of lives) {
+    for (const [stream, state] of states) {
       const now = reached.get(stream)!;
-      if (life.version > 0n && now !== reportedIn(life)) this.#before.set(stream, now);
+      if (state.version > 0n && now !== reportedIn(state)) this.#before.set(stream, now);
       else this.#before.delete(stream);
     }
   }

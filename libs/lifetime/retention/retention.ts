@@ -209,8 +209,8 @@ export class Retention {
     const nowMs = clock.now();
     let restMs = 0;
     await this.#guard(run.status, stream, async () => {
-      const [life, newest] = await Promise.all([lifetime.stream(stream), lifetime.lastOp(stream, I64_MAX)]);
-      if (run.mayPurge && life.erasedThrough > life.cleanedUpThrough) await this.#purge(stream);
+      const [state, newest] = await Promise.all([lifetime.stream(stream), lifetime.lastOp(stream, I64_MAX)]);
+      if (run.mayPurge && state.erasedThrough > state.cleanedUpThrough) await this.#purge(stream);
       restMs = newest > 0n ? await this.#cut(run, stream, newest) : Infinity;
     });
     if (restMs < SCAN_MS) await due.put(stream, nowMs + restMs);

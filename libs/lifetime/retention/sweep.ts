@@ -37,17 +37,17 @@ export class CutSweep {
   }
 
   /** Removes the oldest ops below the floor. `last` is the highest seq at or below the floor that the database has. */
-  async step(life: StreamLifetime, last: bigint): Promise<void> {
+  async step(state: StreamLifetime, last: bigint): Promise<void> {
     const { database, lifetime } = this.#options;
     const page = await database.readAhead(this.#stream, 0n, STEP_OPS, STEP_BYTES);
     const segment = await lifetime.segmentAbove(this.#stream, (page[0]?.seq ?? last) - 1n);
     const ops: SequencedOp[] = [];
     for (const seen of page.filter(({ seq }) => seq <= lowest(last, segment?.last ?? last))) {
       if (seen.op === null) throw new Fault('corrupt', seen.problem);
-      if (seen.seq > life.erasedThrough && !(await this.#wasCut(life, segment, seen))) await this.#appendAgain(seen);
+      if (seen.seq > state.erasedThrough && !(await this.#wasCut(state, segment, seen))) await this.#appendAgain(seen);
       ops.push(seen);
     }
-    await lifetime.remove(this.#stream, life, ops);
+    await lifetime.remove(this.#stream, state, ops);
   }
 
   async #wasCut({ ruleDeletedThrough }: StreamLifetime, segment: Segment | null, one: SequencedOp): Promise<boolean> {

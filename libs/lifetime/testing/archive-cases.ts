@@ -145,12 +145,12 @@ export const archiveCases: readonly LifetimeCase[] = [
       await expect(giveUp({ ...rig.parts, archive: null }, 's')).rejects.toThrow('TIDEMARK_ARCHIVE');
       switchTo(rig, whole);
       await expect(giveUp(rig.parts, 'mistyped')).rejects.toMatchObject({ code: 'not_found' });
-      const [life, names] = [await rig.parts.lifetime.stream('s'), segmentsOf(rig)];
+      const [state, names] = [await rig.parts.lifetime.stream('s'), segmentsOf(rig)];
       rig.archive.stored.delete(names[1]!);
       expect([(await giveUp(rig.parts, 's')).ops, (await recover(rig.parts)).warnings]).toEqual([0, []]);
       await rig.retain({});
       expect([segmentsOf(rig), await rig.findings()]).toEqual([names, []]);
-      const { keptOps, keptBytes, chain } = life;
+      const { keptOps, keptBytes, chain } = state;
       expect(await rig.parts.lifetime.stream('s')).toMatchObject({ keptOps, keptBytes, chain });
     },
   },

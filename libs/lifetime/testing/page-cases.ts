@@ -46,10 +46,10 @@ export const sqlPageCases: readonly LifetimeCase[] = [
       const streams = ['changed', 'erased', 'kept'];
       for (const stream of streams) await rig.push(1, 'op', stream);
       await rig.retain({});
-      const lives = await lifetime.streams(streams);
-      await lifetime.save('changed', lives[0]!);
+      const states = await lifetime.streams(streams);
+      await lifetime.save('changed', states[0]!);
       await database.erase('erased');
-      const saved = new Map(streams.map((stream, nth) => [stream, { ...lives[nth]!, lookAt: 77n }]));
+      const saved = new Map(streams.map((stream, nth) => [stream, { ...states[nth]!, lookAt: 77n }]));
       saved.set('new', { ...NO_LIFETIME, lookAt: 77n }).set('lost', { ...NO_LIFETIME, version: 3n, lookAt: 77n });
       await lifetime.saveEach(saved);
       const now = await lifetime.streams([...saved.keys()]);

@@ -3,13 +3,13 @@ import type { WrongRule } from './rig.ts';
 
 /** Such saves overwrite whatever was saved in between. */
 const blind =
-  (when: (life: StreamLifetime, effect: LifetimeEffect) => unknown): WrongRule =>
+  (when: (state: StreamLifetime, effect: LifetimeEffect) => unknown): WrongRule =>
   ({ lifetime }) => ({
     lifetime: {
       ...lifetime,
-      async save(stream, life, effect = {}) {
-        const { version } = when(life, effect) ? await lifetime.stream(stream) : life;
-        return lifetime.save(stream, { ...life, version }, effect);
+      async save(stream, state, effect = {}) {
+        const { version } = when(state, effect) ? await lifetime.stream(stream) : state;
+        return lifetime.save(stream, { ...state, version }, effect);
       },
     },
   });
@@ -34,29 +34,29 @@ export const wrongRules: Readonly<Record<string, WrongRule>> = {
   'deletes before the floor is raised, in another transaction': ({ lifetime }, place) => ({
     lifetime: {
       ...lifetime,
-      async save(stream, life, effect) {
+      async save(stream, state, effect) {
         if (effect?.cut)
-          await place.sql(`DELETE FROM stream_ops WHERE stream_id = '${stream}' AND seq <= ${life.floor}`);
-        return lifetime.save(stream, life, effect);
+          await place.sql(`DELETE FROM stream_ops WHERE stream_id = '${stream}' AND seq <= ${state.floor}`);
+        return lifetime.save(stream, state, effect);
       },
     },
   }),
   'raises the floor before the segment is listed': ({ lifetime }) => ({
     lifetime: {
       ...lifetime,
-      async save(stream, life, effect) {
-        if (!effect?.list) return lifetime.save(stream, life, effect);
-        const raised = { ...life, floor: life.listed };
+      async save(stream, state, effect) {
+        if (!effect?.list) return lifetime.save(stream, state, effect);
+        const raised = { ...state, floor: state.listed };
         await lifetime.save(stream, raised, { cut: effect.list });
-        return lifetime.save(stream, { ...raised, version: life.version + 1n }, effect);
+        return lifetime.save(stream, { ...raised, version: state.version + 1n }, effect);
       },
     },
   }),
   'reads the floor before the page': ({ database, lifetime }) => {
     const before: StreamLifetime[] = [];
     const read: typeof database.read = async (...args) => {
-      const [life, page] = [await lifetime.stream(args[0]), await database.read(...args)];
-      if (page.next - args[1] > page.ops.length) before.push(life);
+      const [state, page] = [await lifetime.stream(args[0]), await database.read(...args)];
+      if (page.next - args[1] > page.ops.length) before.push(state);
       return page;
     };
     return {

@@ -35,8 +35,8 @@ export class Chain {
   }
 
   /** Skips the erased or deleted ops up to `seq`. `next` is the first segment above them. */
-  skipGone(seq: bigint, life: StreamLifetime, next: Segment | null): void {
-    if (seq > this.at) this.#value = seq === life.erasedThrough ? CHAIN_START : (next?.prev ?? life.chain);
+  skipGone(seq: bigint, state: StreamLifetime, next: Segment | null): void {
+    if (seq > this.at) this.#value = seq === state.erasedThrough ? CHAIN_START : (next?.prev ?? state.chain);
     this.at = seq;
   }
 

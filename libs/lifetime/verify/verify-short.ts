@@ -28,24 +28,24 @@ export async function verifyShort(
   if (lifetime.kind !== 'transactional') return verified;
   const bases = (await lifetime.log())?.bases ?? [];
   const streams = page.map(({ stream }) => stream);
-  const lives = await readLifetimes(options, streams);
-  const lists = await shortLists(options, lives);
+  const states = await readLifetimes(options, streams);
+  const lists = await shortLists(options, states);
   const ranges = page
-    .filter(({ stream }) => isShortAndCut(lives.get(stream)!, lists.get(stream)))
+    .filter(({ stream }) => isShortAndCut(states.get(stream)!, lists.get(stream)))
     .map(({ stream, head }) => ({ stream, after: 0n, through: head }));
   const ids: PlacedId[] = [];
   for await (const { stream, through, ops } of shortRanges(options, ranges)) {
     const segments = lists.get(stream)!;
-    const life = lives.get(stream)!;
+    const state = states.get(stream)!;
     let [isWhole, bytes] = [true, 0];
     const chain = new Chain(bases, () => (isWhole = false));
     const add = (more: readonly SeenOp[], last: bigint): void => {
       bytes += chain.add(more);
       isWhole &&= more.at(-1)?.seq === last;
       for (const { seq, op } of more)
-        if (isWhole && seq > life.idsForgottenThrough) ids.push({ stream, opId: op!.opId, seq });
+        if (isWhole && seq > state.idsForgottenThrough) ids.push({ stream, opId: op!.opId, seq });
     };
-    chain.skipGone(goneThrough(life), life, segments[0] ?? null);
+    chain.skipGone(goneThrough(state), state, segments[0] ?? null);
     for (const segment of segments) {
       const text = await readSegment(archive, stream, segment).catch(() => null);
       add(text === null ? [] : Array.from(text.lines(segment.after), opIn), segment.last);
@@ -63,13 +63,13 @@ export async function verifyShort(
 }
 
 /** Returns true if the archive has few ops of the stream, and none of them is also in the database. */
-function isShortAndCut(life: StreamLifetime, segments: readonly Segment[] | undefined): boolean {
+function isShortAndCut(state: StreamLifetime, segments: readonly Segment[] | undefined): boolean {
   if (segments === undefined || segments.some(({ digest }) => digest === null)) return false;
   const end = segments.at(-1)?.last;
-  if (end === undefined) return life.floor <= goneThrough(life) && life.listed <= goneThrough(life);
+  if (end === undefined) return state.floor <= goneThrough(state) && state.listed <= goneThrough(state);
   const sumOf = (what: 'ops' | 'bytes') => segments.reduce((sum, segment) => sum + segment[what], 0);
   return (
-    life.floor === end && life.listed === end && sumOf('ops') <= SHORT_OPS_MAX && sumOf('bytes') <= SHORT_BYTES_MAX
+    state.floor === end && state.listed === end && sumOf('ops') <= SHORT_OPS_MAX && sumOf('bytes') <= SHORT_BYTES_MAX
   );
 }
 

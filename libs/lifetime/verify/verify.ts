@@ -56,9 +56,9 @@ class StreamCheck {
   async run(head: bigint): Promise<Verified> {
     const { database, lifetime } = this.#options;
     this.#isPartition = (await new Layouts(database).tableOfPartition(this.#stream)) !== null;
-    const { floor, listed, ...life } = await this.#life();
+    const { floor, listed, ...state } = await this.#readState();
     // A restored table may be from before an erasure that the registry has only begun.
-    const erased = this.#bases.some((base) => life.erasedThrough <= base) ? life.erasedThrough : life.listStart;
+    const erased = this.#bases.some((base) => state.erasedThrough <= base) ? state.erasedThrough : state.listStart;
     // A two-phase store has ops below its floor during each cut.
     const stray = await lifetime.lastOp(this.#stream, lifetime.kind === 'two_phase' ? erased : floor);
     if (stray > erased) this.#options.found(stray, 'the database has an op below its floor, which no reader gets');
@@ -67,35 +67,35 @@ class StreamCheck {
     return this.#chain.verified;
   }
 
-  async #life(): Promise<StreamLifetime> {
+  async #readState(): Promise<StreamLifetime> {
     const { database, lifetime } = this.#options;
-    const life = await lifetime.stream(this.#stream);
+    const state = await lifetime.stream(this.#stream);
     // Without retention and archive, only the database knows of an erasure.
-    return this.#hasLifetime ? life : { ...life, erasedThrough: await database.floor(this.#stream) };
+    return this.#hasLifetime ? state : { ...state, erasedThrough: await database.floor(this.#stream) };
   }
 
   async #step(head: bigint): Promise<void> {
     const { lifetime } = this.#options;
-    const life = await this.#life();
-    const from = highest(this.#chain.at, life.erasedThrough, life.ruleDeletedThrough);
-    const segment = from < life.listed ? await lifetime.segmentAbove(this.#stream, from) : null;
+    const state = await this.#readState();
+    const from = highest(this.#chain.at, state.erasedThrough, state.ruleDeletedThrough);
+    const segment = from < state.listed ? await lifetime.segmentAbove(this.#stream, from) : null;
     const page = segment?.digest ? [] : await this.#page(from);
-    const now = await this.#life();
+    const now = await this.#readState();
     // A cut or an erasure in between may have touched what was read.
     if (
-      now.erasedThrough !== life.erasedThrough ||
+      now.erasedThrough !== state.erasedThrough ||
       now.ruleDeletedThrough > from ||
-      (!segment?.digest && now.floor > highest(from, life.floor))
+      (!segment?.digest && now.floor > highest(from, state.floor))
     )
       return;
-    this.#chain.skipGone(from, life, segment);
+    this.#chain.skipGone(from, state, segment);
     if (segment?.digest) return this.#segment(segment);
     const end = segment?.last ?? head;
     const ops = page.filter(({ seq }) => seq <= end);
     await this.#check(ops);
-    if (ops.length === 0 && from < highest(end, life.listed)) {
+    if (ops.length === 0 && from < highest(end, state.listed)) {
       this.#options.found(from + 1n, 'the op is missing');
-      this.#chain.at = segment?.last ?? highest(end, life.listed);
+      this.#chain.at = segment?.last ?? highest(end, state.listed);
     }
     if (segment?.last === this.#chain.at) this.#chain.endSegment(segment);
   }
@@ -118,8 +118,8 @@ class StreamCheck {
       text = await readSegment(archive, this.#stream, segment);
     } catch (thrown) {
       if (asFault(thrown).code !== 'corrupt') throw thrown;
-      const life = await this.#life();
-      if (life.erasedThrough < segment.last && !givenUpAt(life, segment.after + 1n))
+      const state = await this.#readState();
+      if (state.erasedThrough < segment.last && !givenUpAt(state, segment.after + 1n))
         found(segment.after + 1n, asFault(thrown).message);
       return this.#chain.skipSegment(segment);
     }
@@ -134,10 +134,10 @@ class StreamCheck {
   /** Compares the ops of a segment that are not cut yet with the database. */
   async #compare(archived: readonly SequencedOp[]): Promise<void> {
     const { database, found } = this.#options;
-    if ((await this.#life()).floor >= archived.at(-1)!.seq) return;
+    if ((await this.#readState()).floor >= archived.at(-1)!.seq) return;
     const page = await database.readAhead(this.#stream, this.#chain.at, archived.length, 2 ** 26);
     const stored = new Map(page.map((one) => [one.seq, lineOrFault(one)]));
-    const { floor, erasedThrough } = await this.#life();
+    const { floor, erasedThrough } = await this.#readState();
     for (const one of archived) {
       if (one.seq <= highest(floor, erasedThrough) || stored.get(one.seq) === lineOf(one)) continue;
       found(
@@ -155,7 +155,7 @@ class StreamCheck {
       this.#stream,
       ops.map(({ op }) => op.opId),
     );
-    const { idsForgottenThrough, erasedThrough } = await this.#life();
+    const { idsForgottenThrough, erasedThrough } = await this.#readState();
     for (const { seq, op } of ops.filter((one) => one.seq > highest(idsForgottenThrough, erasedThrough))) {
       const seqs = places.get(op.opId) ?? [];
       if (seqs.length === 1 && seqs[0] === seq) continue;

@@ -153,8 +153,8 @@ export class DynamoFiller implements LogFiller {
   }
 
   /** The lifetime comes last, because it tells the next run what is done. */
-  async putStream(stream: string, head: bigint, life: StreamLifetime): Promise<void> {
-    const { erasedThrough, ruleDeletedThrough, floor, listed, version } = life;
+  async putStream(stream: string, head: bigint, state: StreamLifetime): Promise<void> {
+    const { erasedThrough, ruleDeletedThrough, floor, listed, version } = state;
     await this.#label();
     if (head > 0n) await raise(this.#options, stream, 'next_seq', head);
     if (erasedThrough > 0n) await raise(this.#options, stream, ERASED_THROUGH, erasedThrough);
@@ -162,7 +162,7 @@ export class DynamoFiller implements LogFiller {
     await this.#removeSegments(stream, 0n, highest(erasedThrough, ruleDeletedThrough));
     await this.#removeSegments(stream, listed, I64_MAX);
     if (floor > erasedThrough) await raise(this.#options, stream, TRUNCATED_THROUGH, floor);
-    await this.#registry.put(stateItem(lifetimeKey(stream), { ...life, version: version - 1n }));
+    await this.#registry.put(stateItem(lifetimeKey(stream), { ...state, version: version - 1n }));
   }
 
   async #removeSegments(stream: string, after: bigint, through: bigint): Promise<void> {

@@ -238,7 +238,7 @@ export function dynamoOpStore(options: DynamoOpStoreOptions, lifetime?: DynamoLi
 /** See OpStore.floor. A cut does not count: the lifetime tells whether its ops can still be read. */
 async function floor(table: OpsTable, lifetime: DynamoLifetime | undefined, stream: string): Promise<bigint> {
   const { truncated, erased } = await table.removed(stream);
-  const life = await lifetime?.stream(stream);
-  const erasure = life?.erasedThrough || erased;
-  return truncated > erasure && truncated > (life?.floor ?? 0n) ? truncated : erasure;
+  const state = await lifetime?.stream(stream);
+  const erasure = state?.erasedThrough || erased;
+  return truncated > erasure && truncated > (state?.floor ?? 0n) ? truncated : erasure;
 }

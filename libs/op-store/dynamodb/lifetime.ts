@@ -73,9 +73,9 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
 
   async stream(stream: string): Promise<StreamLifetime> {
     if (!isStreamId(stream) || (await this.state.registry()) === null) return NO_LIFETIME;
-    const [life, { erased }] = await Promise.all([this.#row(stream), this.#options.table.removed(stream)]);
+    const [state, { erased }] = await Promise.all([this.#row(stream), this.#options.table.removed(stream)]);
     // Older relays note an erasure on the counter alone.
-    return erased > life.erasedThrough ? { ...life, erasedThrough: erased } : life;
+    return erased > state.erasedThrough ? { ...state, erasedThrough: erased } : state;
   }
 
   streams(streams: readonly string[]): Promise<StreamLifetime[]> {
@@ -91,18 +91,18 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
     return { ...NO_LIFETIME, ...(item && stateIn<StreamLifetime>(item)) };
   }
 
-  async save(stream: string, life: StreamLifetime, { list, cut }: LifetimeEffect = {}): Promise<boolean> {
+  async save(stream: string, state: StreamLifetime, { list, cut }: LifetimeEffect = {}): Promise<boolean> {
     await this.state.assertUnmoved();
     const registry = (await this.state.registry())!;
-    const { version } = life;
+    const { version } = state;
     if (cut) await this.torn.claim(stream, this.state.seenBase);
     // This drops the segments that were taken off the list. One of a later version is another relay's, and then this
     // save will fail.
     if (list) await this.#dropSegments(stream, list.after + 1n, I64_MAX, (one) => one.version <= version);
     const segment = list && stateItem(keyOf(stream, segmentSk(list.last)), { ...list, version });
-    if (!(await registry.save(lifetimeKey(stream), life, segment))) return false;
+    if (!(await registry.save(lifetimeKey(stream), state, segment))) return false;
     // The ops of the segment before are gone by now. Claims still need its burned seqs.
-    if (cut && life.ruleDeletedThrough >= cut.after)
+    if (cut && state.ruleDeletedThrough >= cut.after)
       await this.#dropSegments(stream, cut.after, cut.after, ({ burned }) => !burned?.length);
     return true;
   }
@@ -192,13 +192,13 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
     if (isAllShown && !this.state.isEnabled) return fates;
     // This is read before the row, so that a floor which it shows is in the row too.
     const settled = isAllShown ? 0n : await this.settled(stream);
-    const life = await this.#row(stream);
+    const state = await this.#row(stream);
     let segment: Segment | null | undefined;
     for (const seq of seqs.toSorted((a, b) => (a < b ? -1 : 1))) {
-      if (seq <= life.erasedThrough || seq <= life.idsForgottenThrough) fates.set(seq, 'void');
-      else if (seq <= life.floor) {
+      if (seq <= state.erasedThrough || seq <= state.idsForgottenThrough) fates.set(seq, 'void');
+      else if (seq <= state.floor) {
         if (segment !== null && seq > (segment?.last ?? 0n)) segment = await this.segmentAbove(stream, seq - 1n);
-        if (seq > life.ruleDeletedThrough && seq <= (segment?.after ?? seq))
+        if (seq > state.ruleDeletedThrough && seq <= (segment?.after ?? seq))
           throw new Fault('unavailable', `stream ${JSON.stringify(stream)} lists no segment for seq ${seq}`);
         fates.set(seq, segment?.burned?.some(([from, to]) => from <= seq && seq <= to) ? 'void' : 'cut');
       } else if (seq <= settled && !shown.has(seq)) fates.set(seq, 'void');
@@ -266,9 +266,9 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
   async erase(stream: string, through: bigint): Promise<bigint> {
     await this.state.assertUnmoved();
     const { floor } = await untilSaved(async () => {
-      const life = await this.#row(stream);
-      if (!this.state.isEnabled || life.erasedThrough >= through) return life;
-      return (await this.save(stream, { ...life, erasedThrough: through })) && life;
+      const state = await this.#row(stream);
+      if (!this.state.isEnabled || state.erasedThrough >= through) return state;
+      return (await this.save(stream, { ...state, erasedThrough: through })) && state;
     });
     this.due.wrote(stream);
     return erase(this.#options, stream, through, floor);

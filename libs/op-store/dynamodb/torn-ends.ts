@@ -51,40 +51,40 @@ export class TornEnds {
   /**
    * A segment that goes beyond the newest op of the table, or a cut that has reached it, is from after its backup, and
    * has ops without claims. So these segments leave the list, and the floor goes back below them: `recover` appends
-   * their ops. Answers `life` itself if there are none.
+   * their ops. Answers `state` itself if there are none.
    */
-  async withoutLaterSegments(stream: string, life: StreamLifetime, base: bigint): Promise<StreamLifetime> {
-    const gone = highest(life.erasedThrough, life.ruleDeletedThrough);
-    if (life.listed <= gone || life.listed > base) return life;
+  async withoutLaterSegments(stream: string, state: StreamLifetime, base: bigint): Promise<StreamLifetime> {
+    const gone = highest(state.erasedThrough, state.ruleDeletedThrough);
+    if (state.listed <= gone || state.listed > base) return state;
     const top = await this.#table.top(stream);
     if (top > base) {
-      // The first append may have come after `life` was read, and has stored the shorter list.
+      // The first append may have come after `state` was read, and has stored the shorter list.
       const now = await this.#stored(stream);
-      return now.version === life.version ? life : now;
+      return now.version === state.version ? state : now;
     }
-    if (top > life.floor && top >= life.listed) return life;
-    const from = highest(top > life.floor ? top : top - 1n, gone, (await this.#table.removed(stream)).truncated);
-    let later = await this.#listedAbove(stream, from, life);
-    if (later[0] === undefined || later[0].after > from) return life;
+    if (top > state.floor && top >= state.listed) return state;
+    const from = highest(top > state.floor ? top : top - 1n, gone, (await this.#table.removed(stream)).truncated);
+    let later = await this.#listedAbove(stream, from, state);
+    if (later[0] === undefined || later[0].after > from) return state;
     // If the backup lacks one of them, the sums cannot be corrected: all segments above the floor go.
-    if (from > life.floor && later.some(({ last }, at) => last !== (later[at + 1]?.after ?? life.listed)))
-      later = await this.#listedAbove(stream, life.floor, life);
-    const { after: listed, prev: chain } = later[0] ?? { after: life.listed, prev: life.chain };
-    let { archivedOps, keptOps, keptBytes } = life;
+    if (from > state.floor && later.some(({ last }, at) => last !== (later[at + 1]?.after ?? state.listed)))
+      later = await this.#listedAbove(stream, state.floor, state);
+    const { after: listed, prev: chain } = later[0] ?? { after: state.listed, prev: state.chain };
+    let { archivedOps, keptOps, keptBytes } = state;
     for (const { last, ops, bytes } of later)
-      if (last <= life.floor) archivedOps -= ops;
+      if (last <= state.floor) archivedOps -= ops;
       else [keptOps, keptBytes] = [keptOps - ops, keptBytes - bytes];
-    const floor = lowest(life.floor, listed);
+    const floor = lowest(state.floor, listed);
     return {
-      ...life,
+      ...state,
       floor,
       listed,
       chain,
       archivedOps,
       lookAt: 0n,
       ...(listed > floor ? { keptOps, keptBytes } : { keptOps: 0, keptBytes: 0 }),
-      idsForgottenThrough: lowest(life.idsForgottenThrough, floor),
-      floors: life.floors.filter(({ seq }) => seq <= floor),
+      idsForgottenThrough: lowest(state.idsForgottenThrough, floor),
+      floors: state.floors.filter(({ seq }) => seq <= floor),
     };
   }
 
@@ -107,8 +107,8 @@ export class TornEnds {
     if (base <= (this.#claimed.get(stream) ?? 0n)) return;
     await untilSaved(async () => {
       const stored = await this.#stored(stream);
-      const life = await this.withoutLaterSegments(stream, stored, base);
-      return life === stored || this.#lifetime.save(stream, life);
+      const state = await this.withoutLaterSegments(stream, stored, base);
+      return state === stored || this.#lifetime.save(stream, state);
     });
     const top = await this.#table.top(stream);
     if (top > 0n && top <= base) await this.#claimThrough(stream, top);

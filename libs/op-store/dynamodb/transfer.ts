@@ -125,13 +125,13 @@ export class DynamoTransfer implements LogTransfer {
     const { table, lifetime } = this.#options;
     if (!isStreamId(stream)) return 0n;
     const { truncated, erased } = await table.removed(stream);
-    const life = await lifetime.stream(stream);
-    const erasedThrough = highest(erased, life.erasedThrough);
-    if (truncated > highest(erasedThrough, life.floor)) {
+    const state = await lifetime.stream(stream);
+    const erasedThrough = highest(erased, state.erasedThrough);
+    if (truncated > highest(erasedThrough, state.floor)) {
       const what = `another program has removed its ops up to seq ${truncated}`;
       throw new Fault('invalid', `${what}, and no other store would tell its readers so: erase the stream`);
     }
-    await this.#assertNoLateOp(stream, highest(erasedThrough, life.idsForgottenThrough), life.floor);
+    await this.#assertNoLateOp(stream, highest(erasedThrough, state.idsForgottenThrough), state.floor);
     return erasedThrough;
   }
 

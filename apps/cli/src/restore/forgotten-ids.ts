@@ -10,8 +10,8 @@ export async function forgottenIdsWarning({
   const names: string[] = [];
   for await (const page of pagesOf((after, limit) => database.streams(after, limit, 'store'))) {
     const streams = page.map(({ stream }) => stream);
-    const lives = await lifetime.streams(streams);
-    names.push(...streams.filter((_, at) => lives[at]!.idsForgottenThrough > lives[at]!.erasedThrough));
+    const states = await lifetime.streams(streams);
+    names.push(...streams.filter((_, at) => states[at]!.idsForgottenThrough > states[at]!.erasedThrough));
     if (names.length > NAMES_MAX) break;
   }
   if (names.length === 0) return null;

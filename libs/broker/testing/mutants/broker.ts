@@ -89,7 +89,7 @@ export const publishMutants: Readonly<Record<string, MemoryParts>> = {
 };
 
 /** Broken openings, closings and listings. */
-export const lifeMutants: Readonly<Record<string, MemoryParts>> = {
+export const lifecycleMutants: Readonly<Record<string, MemoryParts>> = {
   findsFaultWithAll: withBroker(
     class extends MemoryBroker {
       override async verifyQueues(): Promise<readonly QueueFinding[]> {

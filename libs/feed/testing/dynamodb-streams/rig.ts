@@ -305,7 +305,7 @@ interface Sender {
 }
 
 /** A process as its clients see it: once it is dead, nothing that was sent is answered any more, though it arrives. */
-export class SpecLife {
+export class SpecProcess {
   isDead = false;
   /** Answers that are held back, as for a process that does not run. */
   #held: (() => void)[] | null = null;
@@ -390,15 +390,15 @@ export class SpecWorker {
   readonly logged: { readonly level: string; readonly message: string; readonly fields: object }[] = [];
   /** Whether what was read is stored, and its position checkpointed. */
   stores = true;
-  readonly #life = new SpecLife();
+  readonly #process = new SpecProcess();
   #isOn = true;
 
   constructor(rig: SpecRig, options: Partial<DynamodbStreamsFeedOptions>) {
     const note = (level: string) => (fields: object, message: string) =>
       void this.logged.push({ level, message, fields });
     this.feed = dynamodbStreamsFeed({
-      client: this.#life.client(rig.dynamo.client),
-      streams: this.#life.client(rig.streams.client),
+      client: this.#process.client(rig.dynamo.client),
+      streams: this.#process.client(rig.streams.client),
       opsTable: rig.dynamo.opsTable,
       leasesTable: rig.dynamo.leasesTable,
       name: 'fold',
@@ -425,11 +425,11 @@ export class SpecWorker {
 
   /** It runs on, and no call of it goes out or is answered, until wakeCalls. */
   pauseCalls(): void {
-    this.#life.pause();
+    this.#process.pause();
   }
 
   wakeCalls(): void {
-    this.#life.goOn();
+    this.#process.goOn();
   }
 
   /** Calls that do not arrive: those to the leases table. */
@@ -440,8 +440,8 @@ export class SpecWorker {
   }
 
   set onCall(look: (call: SpecCall) => void) {
-    const before = this.#life.onCall;
-    this.#life.onCall = (call) => {
+    const before = this.#process.onCall;
+    this.#process.onCall = (call) => {
       before(call);
       look(call);
     };
@@ -455,7 +455,7 @@ export class SpecWorker {
   /** Stops as a killed process does: nothing that it sent is answered any more. */
   die(): void {
     this.#isOn = false;
-    this.#life.isDead = true;
+    this.#process.isDead = true;
   }
 
   async close(): Promise<void> {
