@@ -43,8 +43,8 @@ export interface Archive {
  */
 export class ColdFile extends Fault {
   constructor(name: string, where: string, cause?: unknown) {
-    const cure =
+    const fix =
       'restore it and copy it onto itself in a class that can be read immediately, and change the lifecycle rule that has moved it';
-    super('misconfigured', `${name} in ${where} is in cold storage, such as Glacier: ${cure}`, { cause });
+    super('misconfigured', `${name} in ${where} is in cold storage, such as Glacier: ${fix}`, { cause });
   }
 }

@@ -94,8 +94,8 @@ export async function provedPage(
     for (let at = page[nth - 1]?.seq ?? args[1]; at < seq - 1n;) {
       const through = await database.burnedThrough(args[0], at).catch((thrown: unknown) => {
         if (asFault(thrown).code !== 'conflict') throw thrown;
-        const cure = 'if the tables were restored, restore the registry to a later second';
-        throw new Fault('corrupt', `the ops above seq ${at} were removed, and the registry has no such cut: ${cure}`);
+        const fix = 'if the tables were restored, restore the registry to a later second';
+        throw new Fault('corrupt', `the ops above seq ${at} were removed, and the registry has no such cut: ${fix}`);
       });
       if (through <= at) return page.slice(0, nth);
       at = through;

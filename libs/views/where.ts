@@ -42,8 +42,8 @@ function conditionsOn(field: string, value: JsonValue): readonly Condition[] {
     const test = TESTS.find((one) => one === name);
     if (test !== undefined) return { field, test, value: scalarText(field, bound) };
     const outer = field === 'body' ? [] : placeOf(field).path;
-    const cure = `a field of a record is named like ${JSON.stringify(spellingOf([...outer, name]))}`;
-    throw refused(`${JSON.stringify(name)} is not one of ${TESTS.join(', ')}; ${cure}`);
+    const fix = `a field of a record is named like ${JSON.stringify(spellingOf([...outer, name]))}`;
+    throw refused(`${JSON.stringify(name)} is not one of ${TESTS.join(', ')}; ${fix}`);
   });
 }
 
@@ -55,8 +55,8 @@ export function spellingOf(path: readonly string[]): string {
 
 function scalarText(field: string, value: JsonValue): string {
   if (isScalar(value)) return writeJson(value);
-  const cure = Array.isArray(value) ? '; an array is found by one of its elements' : '';
-  throw refused(`${JSON.stringify(field)} can only be compared with a string, a number, true or false${cure}`);
+  const fix = Array.isArray(value) ? '; an array is found by one of its elements' : '';
+  throw refused(`${JSON.stringify(field)} can only be compared with a string, a number, true or false${fix}`);
 }
 
 /** Returns null if some value meets the conditions. */

@@ -52,7 +52,7 @@ function reasonOf({ place, tests }: Demand, documents: readonly Document[], none
   const bound = tests[0]?.bound ?? null;
   if (bound === null) return null;
   const found = documents.flatMap((document) => valuesOf(document, place));
-  if (found.length === 0) return `${none} has ${shown(place.text)}${cureOfAbsence(place, documents)}`;
+  if (found.length === 0) return `${none} has ${shown(place.text)}${fixOfAbsence(place, documents)}`;
   const values = found.flat(1);
   if (tests[0]!.time !== undefined)
     return values.some(readTime)
@@ -61,11 +61,11 @@ function reasonOf({ place, tests }: Demand, documents: readonly Document[], none
   if (values.some((value) => isScalar(value) && typeOf(value) === typeOf(bound))) return null;
   const other = values.find((value) => value !== null) ?? found[0]!;
   const lacks = `${none} has ${shown(place.text)} as a ${typeOf(bound)}`;
-  return `${lacks}, but one has ${described(other)}${cureOfType(place, bound, other)}`;
+  return `${lacks}, but one has ${described(other)}${fixOfType(place, bound, other)}`;
 }
 
 /** Proposes the spelling that was probably meant, or else names the members that there are. */
-function cureOfAbsence(place: RecordField, documents: readonly Document[]): string {
+function fixOfAbsence(place: RecordField, documents: readonly Document[]): string {
   const records = documents.map(recordOf).filter((record) => record !== undefined);
   if (records.some((record) => findIn(record, place).kind === 'repeated'))
     return ' once, and a field that is given twice never matches';
@@ -98,7 +98,7 @@ function described(value: JsonValue): string {
   return `the ${typeOf(value)} ${typeof value === 'string' ? shown(value) : shortened(writeJson(value))}`;
 }
 
-function cureOfType(place: RecordField, bound: Scalar, other: JsonValue): string {
+function fixOfType(place: RecordField, bound: Scalar, other: JsonValue): string {
   if (other instanceof JsonObject) {
     const [name] = other.members.keys();
     return name === undefined ? '' : `, whose fields are written like ${shown(spellingOf([...place.path, name]))}`;

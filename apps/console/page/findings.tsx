@@ -37,7 +37,7 @@ export function Findings({ foremost, ...known }: Known) {
     consumers: consumers.value?.items ?? null,
   });
   const lines = (areNotes: boolean) =>
-    findings.filter(({ level }) => (level === 'note') === areNotes).map(({ what, cure }) => `${what} → ${cure}`);
+    findings.filter(({ level }) => (level === 'note') === areNotes).map(({ what, cure: fix }) => `${what} → ${fix}`);
   const unread = Object.entries({ tables: ingest.error ? ingest : fold, totals, consumers, streams })
     .filter(([, { value, error }]) => error || (value && 'next' in value && value.next !== null))
     .map(([name]) => name);

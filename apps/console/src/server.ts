@@ -55,8 +55,8 @@ async function respondTo(
   const { method = '', headers } = request;
   const prefix = settings.CONSOLE_PATH;
   if (!isOwnHost(headers.host ?? '', settings)) {
-    const cure = 'open it as localhost, set TIDEMARK_AUTH to tokens or jwt, or with none add the name to CONSOLE_HOSTS';
-    return refusal(403, `the console does not serve this host name: ${cure}`);
+    const fix = 'open it as localhost, set TIDEMARK_AUTH to tokens or jwt, or with none add the name to CONSOLE_HOSTS';
+    return refusal(403, `the console does not serve this host name: ${fix}`);
   }
   const url = URL.parse(request.url ?? '', 'http://console');
   if (url === null) return refusal(400, 'the request target is malformed');

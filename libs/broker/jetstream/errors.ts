@@ -53,7 +53,7 @@ const NOT_ALLOWED = new Map<number, string>([
   [10121, 'allow the account as many, or create the consumer yourself'],
   [10122, 'allow the account larger streams, or give the queue a smaller budget'],
 ]);
-const CURES = new Map<number, string>([
+const FIXES = new Map<number, string>([
   ...NOT_ALLOWED,
   [
     10047,
@@ -183,8 +183,8 @@ function isCertificateError(thrown: unknown): boolean {
 function textOf(thrown: unknown): string {
   if (!(thrown instanceof NatsError)) return thrown instanceof Error ? thrown.message : String(thrown);
   const number = refusalNumber(thrown);
-  const cure = CURES.get(number ?? 0);
-  if (number !== undefined) return `${descriptionOf(thrown)} (${number})${cure === undefined ? '' : `: ${cure}`}`;
+  const fix = FIXES.get(number ?? 0);
+  if (number !== undefined) return `${descriptionOf(thrown)} (${number})${fix === undefined ? '' : `: ${fix}`}`;
   if (thrown.code === ErrorCode.Timeout) return 'timed out waiting for a response';
   if (thrown.code === ErrorCode.NoResponders) return 'no server is ready to respond';
   if (thrown.code === ErrorCode.ServerOptionNotAvailable) return `the server does not offer ${thrown.message}`;

@@ -13,8 +13,8 @@ export async function addFingerprintColumns(
   connection: PostgresConnection,
   warn: (message: string) => void,
 ): Promise<boolean> {
-  const cure = await changeIfPossible(connection, SCHEMA.lockClass, HAS_COLUMNS, ADD_COLUMNS, 'ingest');
-  if (cure !== null)
-    warn(`duplicates cannot be compared with the stored record, since dedupe_ids lacks two columns: ${cure}`);
-  return cure === null;
+  const fix = await changeIfPossible(connection, SCHEMA.lockClass, HAS_COLUMNS, ADD_COLUMNS, 'ingest');
+  if (fix !== null)
+    warn(`duplicates cannot be compared with the stored record, since dedupe_ids lacks two columns: ${fix}`);
+  return fix === null;
 }

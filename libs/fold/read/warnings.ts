@@ -25,9 +25,9 @@ export function findWarnings(total: Total, documents: readonly MergedDocument[],
         : Object.keys(JSON.parse(where) as object)
             .slice(0, DOUBTS_MAX)
             .map(named);
-    const cure = 'try it as a filter on the records, which says why';
+    const fix = 'try it as a filter on the records, which says why';
     return isAll && where !== null
-      ? [`no event matches the "where" of this total, on ${fields.join(', ')}: ${cure}`]
+      ? [`no event matches the "where" of this total, on ${fields.join(', ')}: ${fix}`]
       : [];
   }
   const { sum, values } = addUp(total, documents);
@@ -152,8 +152,8 @@ function unreadableText({ by }: Total, member: string, events: bigint): string {
   const grouping = by.find(({ name, field }) => (field?.text ?? name) === member);
   if (grouping?.periods) return `${which} is not a time, and counts as missing: send times like "2026-03-01T10:00:00Z"`;
   if (grouping) return `${which} is given twice or is not a number, and counts as missing: send it once`;
-  const cure = `send numbers such as 12.50, with at most ${AMOUNT_DIGITS_MAX} digits, or null`;
-  return `${which} is not a number, and adds nothing: ${cure}`;
+  const fix = `send numbers such as 12.50, with at most ${AMOUNT_DIGITS_MAX} digits, or null`;
+  return `${which} is not a number, and adds nothing: ${fix}`;
 }
 
 export function shortenedText({ by }: Total): string {

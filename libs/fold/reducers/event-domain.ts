@@ -36,7 +36,7 @@ export function reshapedTables({ documents, ops }: DomainDeclaration): (table: s
 }
 
 const LAST_ONLY = 'a counter keeps the last total of each site, and all events have the site 0';
-const CURE =
+const FIX =
   'To count or sum events, declare "totals" in the file of their table (tidemark table total --help). To keep the last value, ' +
   'merge the field as "last" and write it with "set"';
 
@@ -55,8 +55,8 @@ export function checkCounts(ops: Spot): readonly string[] {
       for (const [field, total] of place.below('count', count).entries()) {
         const uses = (name: string) => [kind, id, field].some((template) => template.includes(`{${name}}`));
         if (uses('op_id')) continue;
-        if (!uses('target_id')) total.fail(`this would show the last event, not a sum: ${LAST_ONLY}. ${CURE}`);
-        warnings.push(total.about(`of records with the same id or entity this shows the last: ${LAST_ONLY}. ${CURE}`));
+        if (!uses('target_id')) total.fail(`this would show the last event, not a sum: ${LAST_ONLY}. ${FIX}`);
+        warnings.push(total.about(`of records with the same id or entity this shows the last: ${LAST_ONLY}. ${FIX}`));
       }
     }
   }

@@ -109,7 +109,7 @@ class Move {
       await this.#pass('copy');
       await copyConsumers(this.#options, this.#marks.target);
     } catch (thrown) {
-      throw withCure(thrown);
+      throw withFix(thrown);
     }
   }
 
@@ -132,9 +132,9 @@ class Move {
       await copyConsumers(this.#options, this.#marks.target);
       await this.#copyLog(isCut);
     } catch (thrown) {
-      if (!(asFault(thrown).code in CURES)) throw thrown;
+      if (!(asFault(thrown).code in FIXES)) throw thrown;
       await unseal(this.#options, this.#marks);
-      throw withCure(thrown);
+      throw withFix(thrown);
     }
   }
 
@@ -191,14 +191,14 @@ class Move {
   }
 }
 
-const CURES: Partial<Record<FaultCode, string>> = {
+const FIXES: Partial<Record<FaultCode, string>> = {
   invalid: 'the source is still the log: unless another fix is named, cut or erase these ops, and run the move again',
   corrupt: 'the source is still the log: remove the target, and move to an empty store',
 };
 
-function withCure(thrown: unknown): unknown {
+function withFix(thrown: unknown): unknown {
   const { code, message } = asFault(thrown);
-  return code in CURES ? new Fault(code, `${message}; ${CURES[code]}`, { cause: thrown }) : thrown;
+  return code in FIXES ? new Fault(code, `${message}; ${FIXES[code]}`, { cause: thrown }) : thrown;
 }
 
 const OF_DYNAMODB = ['opsId', 'registryId', 'isPaused'];

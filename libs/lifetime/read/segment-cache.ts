@@ -29,8 +29,8 @@ async function checked<Text extends Pick<SegmentText, 'digest'>>(
   const text = file && (await unpack(file));
   if (text !== null && text.digest === segment.digest) return text;
   const what = file === null ? 'is missing' : text === null ? 'is truncated or damaged' : 'was altered';
-  const cure = 'restore it from a copy of the archive, or see `tidemark log give-up --help`';
-  throw new Fault('corrupt', `${name} in ${archive.where} ${what}: ${cure}`);
+  const fix = 'restore it from a copy of the archive, or see `tidemark log give-up --help`';
+  throw new Fault('corrupt', `${name} in ${archive.where} ${what}: ${fix}`);
 }
 
 const BYTES_MAX = 64 * 1024 * 1024;

@@ -323,8 +323,8 @@ function assertWhole(folder: string, names: readonly string[], end: bigint): voi
   let reached = end;
   for (const { after, last } of names.map((name) => rangeOf(name)!)) {
     if (after > reached) {
-      const cure = 'restore it from a copy, or recover with --skip-missing to continue without its ops';
-      throw new Fault('corrupt', `${folder} in the archive has no file for seqs ${reached + 1n} to ${after}: ${cure}`);
+      const fix = 'restore it from a copy, or recover with --skip-missing to continue without its ops';
+      throw new Fault('corrupt', `${folder} in the archive has no file for seqs ${reached + 1n} to ${after}: ${fix}`);
     }
     reached = highest(reached, last);
   }

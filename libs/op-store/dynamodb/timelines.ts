@@ -273,7 +273,7 @@ export class LogState {
 
   #mismatch(what: string): Fault {
     const { table, registryTable } = this.#options;
-    const cure = `use the registry that was created or restored together with "${table.name}"`;
-    return new Fault('misconfigured', `RELAY_DYNAMODB_REGISTRY_TABLE: the table "${registryTable}" ${what}: ${cure}`);
+    const fix = `use the registry that was created or restored together with "${table.name}"`;
+    return new Fault('misconfigured', `RELAY_DYNAMODB_REGISTRY_TABLE: the table "${registryTable}" ${what}: ${fix}`);
   }
 }

@@ -167,10 +167,10 @@ const CHANGES_KEY = (schema: string): string => `
 export async function updateChanges(connection: PostgresConnection, warn: (message: string) => void): Promise<void> {
   const [row] = await connection.read<[string]>({ text: LOG_SCHEMA, values: [] });
   if (row === undefined) return;
-  const cure = await changeIfPossible(connection, SCHEMA.lockClass, HAS_CHANGES_KEY, CHANGES_KEY(row[0]), 'a relay');
-  if (cure === null) return;
+  const fix = await changeIfPossible(connection, SCHEMA.lockClass, HAS_CHANGES_KEY, CHANGES_KEY(row[0]), 'a relay');
+  if (fix === null) return;
   const what = 'stream_changes has the key of an earlier release, so appends slow down while a snapshot is open';
-  warn(`${connection.where}: ${what}: ${cure}`);
+  warn(`${connection.where}: ${what}: ${fix}`);
 }
 
 const ENCODING = `SELECT current_setting('server_encoding'), to_regclass('stream_ops') IS NOT NULL`;
@@ -208,11 +208,11 @@ export async function checkOrder(connection: PostgresConnection, warn: (message:
   if (version === null) return;
   const stale = await connection.read<[string]>({ text: STALE, values: [version] });
   if (stale.length === 0) return;
-  const cure = [
+  const fix = [
     ...stale.map(([table]) => `REINDEX TABLE CONCURRENTLY ${table}`),
     `ALTER DATABASE ${database} REFRESH COLLATION VERSION`,
   ];
   warn(
-    `${connection.where} has a different collation than when its indexes were created, so they may miss ops: ${cure.join('; ')}`,
+    `${connection.where} has a different collation than when its indexes were created, so they may miss ops: ${fix.join('; ')}`,
   );
 }

@@ -57,8 +57,8 @@ export async function readRange(log: BatchLog, stream: string, range: Range): Pr
     ops.push(...page.ops.filter(({ seq }) => seq <= range.last));
     const next = page.next > at ? page.next : await log.burnedThrough(stream, at);
     if (next <= at) {
-      const cure = 'after a restore it resumes with the next op of the stream, or when you move its cursor';
-      throw new Fault('conflict', `the log lacks the ops ${at + 1n} to ${range.last} of the batch: ${cure}`);
+      const fix = 'after a restore it resumes with the next op of the stream, or when you move its cursor';
+      throw new Fault('conflict', `the log lacks the ops ${at + 1n} to ${range.last} of the batch: ${fix}`);
     }
     at = next;
   }

@@ -34,9 +34,9 @@ export async function openRoster(
   connection: PostgresConnection,
   warn: (message: string) => void,
 ): Promise<Roster | null> {
-  const cure = await changeIfPossible(connection, SCHEMA.lockClass, EXISTS, TABLE, 'the fold-worker');
-  if (cure !== null) {
-    warn(`view_workers cannot be created next to view_marks, so this worker folds every stream: ${cure}`);
+  const fix = await changeIfPossible(connection, SCHEMA.lockClass, EXISTS, TABLE, 'the fold-worker');
+  if (fix !== null) {
+    warn(`view_workers cannot be created next to view_marks, so this worker folds every stream: ${fix}`);
     return null;
   }
   return {

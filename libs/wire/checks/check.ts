@@ -69,7 +69,7 @@ export interface Trouble {
 
 const at =
   (level: Trouble['level']) =>
-  (what: string, cure: string): Trouble => ({ level, what, cure });
+  (what: string, fix: string): Trouble => ({ level, what, cure: fix });
 export const [error, warning, note] = [at('error'), at('warning'), at('note')];
 
 export const WAITING_MS_MAX = 60_000;

@@ -14,18 +14,18 @@ export function* misconfigured({ services }: HealthFacts): Iterable<Trouble> {
 }
 
 export function* filling({ queues }: HealthFacts): Iterable<Trouble> {
-  const cure = 'find out why the relay is behind, or raise INGEST_QUEUE_BYTES: a full queue refuses events';
+  const fix = 'find out why the relay is behind, or raise INGEST_QUEUE_BYTES: a full queue refuses events';
   for (const { tenant, bytes, bytes_max } of queues ?? []) {
     const share = Number(bytes) / Number(bytes_max);
-    if (share >= FULL_SHARE) yield warning(`the queue of tenant ${tenant} is ${Math.floor(100 * share)} % full`, cure);
+    if (share >= FULL_SHARE) yield warning(`the queue of tenant ${tenant} is ${Math.floor(100 * share)} % full`, fix);
   }
 }
 
 export function* waiting({ queues }: HealthFacts): Iterable<Trouble> {
-  const cure = 'look for failing appends in the log of the relay';
+  const fix = 'look for failing appends in the log of the relay';
   for (const { tenant, messages, oldest_ms } of queues ?? [])
     if (Number(oldest_ms) > WAITING_MS_MAX)
-      yield warning(`${messages} events of tenant ${tenant} are queued, the oldest for ${seconds(oldest_ms)}`, cure);
+      yield warning(`${messages} events of tenant ${tenant} are queued, the oldest for ${seconds(oldest_ms)}`, fix);
 }
 
 export function* deadLetters({ queues }: HealthFacts): Iterable<Trouble> {

@@ -13,7 +13,7 @@ export const isStoreCheck = (name: string): boolean => name !== 'queues' && name
 export function* failingStores({ services }: HealthFacts): Iterable<Trouble> {
   for (const { app, checks } of services)
     for (const [name, result] of Object.entries(checks))
-      if (result !== 'ok' && isStoreCheck(name)) yield error(`${app}: ${name}: ${result}`, cureOf(app, name, result));
+      if (result !== 'ok' && isStoreCheck(name)) yield error(`${app}: ${name}: ${result}`, fixOf(app, name, result));
 }
 
 /** What a service has found by itself, such as a queue that lost events, or webhooks that are held after a restore. */
@@ -33,9 +33,9 @@ const PLACES: Readonly<Record<string, string>> = {
   views: 'FOLD_VIEWS',
 };
 
-function cureOf(app: string, name: string, result: string): string {
+function fixOf(app: string, name: string, result: string): string {
   const inLog = `the log of ${app} has the full reason`;
-  // Such a result is a summary of the service, which says more than a general cure.
+  // Such a result is a summary of the service, which says more than a general fix.
   if (result.endsWith(LOGIN_REFUSED) || result.startsWith(SERVICE_DENIED) || result === TIMELINE_BLOCKED)
     return `${inLog}, and the fix`;
   const store = `the store${name in PLACES ? ` (${PLACES[name]})` : ''}`;

@@ -27,7 +27,7 @@ export type Finding = { readonly area: Area; readonly what: string } & (
 export const ok = (area: Area, what: string): Finding => ({ level: 'ok', area, what });
 const at =
   (level: 'error' | 'warning' | 'skipped') =>
-  (area: Area, what: string, cure: string): Finding => ({ level, area, what, cure });
+  (area: Area, what: string, fix: string): Finding => ({ level, area, what, cure: fix });
 export const [error, warning, skipped] = [at('error'), at('warning'), at('skipped')];
 
 /** Leases and claims of ids allow for 5 seconds between any two hosts (DDP-7). */
@@ -76,11 +76,11 @@ function factsOf({ service, url, status, checks, warnings, error: failure }: Hea
   const { app } = SERVICES[service];
   const facts = { app, checks, warnings };
   if (failure !== null) {
-    const cure = `start it (tidemark start), or give its address with --${service} or --context`;
-    return { ...facts, outage: { what: `${app}: ${failure.replace(/; start .*/, '')}`, cure } };
+    const fix = `start it (tidemark start), or give its address with --${service} or --context`;
+    return { ...facts, outage: { what: `${app}: ${failure.replace(/; start .*/, '')}`, cure: fix } };
   }
-  const cure = 'fix its failing checks, or wait until it has started or stopped';
-  return { ...facts, outage: status === 'ok' ? null : { what: `${app} at ${url} is ${status}`, cure } };
+  const fix = 'fix its failing checks, or wait until it has started or stopped';
+  return { ...facts, outage: status === 'ok' ? null : { what: `${app} at ${url} is ${status}`, cure: fix } };
 }
 
 function judgeHealth({ service, url, status, checks, skew_ms, replicas }: Health): Finding[] {

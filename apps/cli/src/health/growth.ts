@@ -29,8 +29,8 @@ export async function leftRejectsNotes(env: NodeJS.ProcessEnv): Promise<Finding[
   const streams = await findLeftRejects(env.RELAY_RETENTION_FILE, place.folder).catch(() => []);
   if (streams.length === 0) return [];
   const what = `retention does not delete the rejects in ${someOf(streams)}, although it deletes their tables' events`;
-  const cure = 'recover their usage with tidemark table rejects, and then clear these streams with tidemark erase';
-  return [{ level: 'note', area: 'tables', what, cure }];
+  const fix = 'recover their usage with tidemark table rejects, and then clear these streams with tidemark erase';
+  return [{ level: 'note', area: 'tables', what, cure: fix }];
 }
 
 async function findLeftRejects(file: string, folder: string): Promise<string[]> {

@@ -83,12 +83,10 @@ export async function waitForTotals(
     if (performance.now() - busyMs < BEGIN_MS_MAX) continue;
     // The worker may know a better reason.
     await doubtsOfTotals(fold, stream, table);
-    const cure = build?.lacking_ops
+    const fix = build?.lacking_ops
       ? 'their rebuild is held back, and tidemark status says why'
       : 'give the fold-worker the same TIDEMARK_TABLES_DIR as ingest, and see tidemark doctor';
-    throw new Problem(
-      `the events are stored, but the totals of the table ${table.name} are not being counted: ${cure}`,
-    );
+    throw new Problem(`the events are stored, but the totals of the table ${table.name} are not being counted: ${fix}`);
   }
 }
 

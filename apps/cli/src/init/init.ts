@@ -97,6 +97,6 @@ export function prepareFolder(): { readonly folder: string; readonly written: re
 function refuseOtherUse(names: readonly string[]): void {
   const isTenant = (name: string) => ['tables', 'tenant.json'].some((one) => existsSync(path.join(FOLDER, name, one)));
   if (names.length === 0 || names.some(isTenant)) return;
-  const cure = `write TIDEMARK_TABLES_DIR=./tidemark-tables into ${ENV_FILE}, and run this again`;
-  throw new Problem(`${FOLDER} has other files, and nothing was written: ${cure}`);
+  const fix = `write TIDEMARK_TABLES_DIR=./tidemark-tables into ${ENV_FILE}, and run this again`;
+  throw new Problem(`${FOLDER} has other files, and nothing was written: ${fix}`);
 }

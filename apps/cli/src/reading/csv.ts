@@ -49,8 +49,8 @@ async function openNameless(): Promise<FileHandle> {
 }
 
 function failOfSpool(error: unknown): never {
-  const cure = 'set TMPDIR to a folder with room for them; nothing was printed';
-  throw new Problem(`--csv: cannot keep the rows in ${os.tmpdir()}: ${messageOf(error)}; ${cure}`);
+  const fix = 'set TMPDIR to a folder with room for them; nothing was printed';
+  throw new Problem(`--csv: cannot keep the rows in ${os.tmpdir()}: ${messageOf(error)}; ${fix}`);
 }
 
 /**

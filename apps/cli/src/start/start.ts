@@ -150,8 +150,8 @@ async function explained(cause: unknown, relay: Api): Promise<unknown> {
   const stats = await relay.request<Stats>('GET', '/v1/stats').catch(() => null);
   const lookup = process.platform === 'win32' ? 'netstat -ano' : `lsof -i :${new URL(relay.url).port}`;
   const who = stats?.host === hostname() ? `pid ${stats.pid}` : `${lookup} shows the pid`;
-  const cure = `stop it (${who}), or set RELAY_ADDR, INGEST_ADDR and FOLD_ADDR`;
-  return new Problem([...cause.lines, `Tidemark is already running at ${relay.url}: ${cure}`]);
+  const fix = `stop it (${who}), or set RELAY_ADDR, INGEST_ADDR and FOLD_ADDR`;
+  return new Problem([...cause.lines, `Tidemark is already running at ${relay.url}: ${fix}`]);
 }
 
 /**

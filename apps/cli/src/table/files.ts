@@ -42,8 +42,8 @@ export function parseExactly(text: string): unknown {
 export function readTable(place: TablePlace): Members {
   const file = fileOf(place);
   if (!existsSync(file)) {
-    const cure = 'tidemark table add creates a table, and tidemark table list shows them';
-    throw new Problem(`tenant ${place.tenant} has no table ${place.table} (no file ${file}): ${cure}`, EXIT.notFound);
+    const fix = 'tidemark table add creates a table, and tidemark table list shows them';
+    throw new Problem(`tenant ${place.tenant} has no table ${place.table} (no file ${file}): ${fix}`, EXIT.notFound);
   }
   const unchanged = (why: string) => new Problem(`${file}: ${why}; it was not changed`);
   let text: string;

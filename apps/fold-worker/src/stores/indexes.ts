@@ -55,9 +55,9 @@ export class IndexKeeper {
       if (isNews) log.info({ indexes }, 'indexes are ready');
     } catch (thrown) {
       if (signal.aborted) return;
-      const cure = 'filters still work but may be slow, and the change will be retried';
-      this.#problem = `the indexes for "indexed" could not be changed; ${cure}; the log has the reason`;
-      log.warn({ indexes, reason: asFault(thrown).message }, `the indexes for "indexed" could not be changed; ${cure}`);
+      const fix = 'filters still work but may be slow, and the change will be retried';
+      this.#problem = `the indexes for "indexed" could not be changed; ${fix}; the log has the reason`;
+      log.warn({ indexes, reason: asFault(thrown).message }, `the indexes for "indexed" could not be changed; ${fix}`);
     }
   }
 

@@ -84,8 +84,8 @@ const useOf = (secretFile: string, format: SignedFormat | undefined): string => 
 
 async function readKeys(file: string, format: SignedFormat = 'standard-webhooks'): Promise<readonly KeyObject[]> {
   const refusal = (problem: string): Fault => {
-    const cure = 'it needs a line such as that of: echo "whsec_$(openssl rand -base64 32)"';
-    return new Fault('misconfigured', `secret_file: ${file} ${problem}; ${cure}`);
+    const fix = 'it needs a line such as that of: echo "whsec_$(openssl rand -base64 32)"';
+    return new Fault('misconfigured', `secret_file: ${file} ${problem}; ${fix}`);
   };
   const bytes = await readFile(file).catch(({ code }: NodeJS.ErrnoException) => {
     throw refusal(code === 'ENOENT' ? 'is missing' : `cannot be read (${code})`);
