@@ -7,7 +7,7 @@ import { GROUP_ID_BYTES_MAX, isTooLong } from '../totals/group-id.ts';
 import { BODY, type Figures, type Total } from '../totals/total.ts';
 
 /** A warning is a header, and proxies allow a few kilobytes for all of them. */
-const DOUBTS_MAX = 3;
+const TOTAL_WARNINGS_MAX = 3;
 const HEADER_WARNINGS_MAX = 10;
 const NAME_UNITS_MAX = 60;
 const RESPELL = 'correct it in the table file, and raise "revision"';
@@ -23,7 +23,7 @@ export function findWarnings(total: Total, documents: readonly MergedDocument[],
       where === null
         ? []
         : Object.keys(JSON.parse(where) as object)
-            .slice(0, DOUBTS_MAX)
+            .slice(0, TOTAL_WARNINGS_MAX)
             .map(named);
     const fix = 'try it as a filter on the records, which says why';
     return isAll && where !== null
@@ -34,7 +34,7 @@ export function findWarnings(total: Total, documents: readonly MergedDocument[],
   // A single group may well lack a member, so only the whole total counts, or a page of several groups.
   const absent = sum.count > 0n && (isAll || documents.length > 1) ? absentMembers(total, sum, values) : [];
   for (const member of absent) sum.missing?.delete(member);
-  const doubts = [
+  const warnings = [
     // These come first, so that optional fields cannot crowd them out.
     ...messagesOf(figureWarnings(total, { ...sum, missing: null })),
     ...absent.map((member) => `no event of these groups has the field ${named(member)}: ${RESPELL}`),
@@ -43,7 +43,7 @@ export function findWarnings(total: Total, documents: readonly MergedDocument[],
     ...(documents.some(({ id }) => isTooLong(id)) ? [shortenedText(total)] : []),
     ...values.map(equalNumbersIn).flatMap(([pair], at) => (pair ? [equalNumbersText(total.by[at]!.name, pair)] : [])),
   ];
-  return doubts.slice(0, DOUBTS_MAX);
+  return warnings.slice(0, TOTAL_WARNINGS_MAX);
 }
 
 export const absentFieldText = (field: string): string =>
@@ -74,7 +74,7 @@ function absentMembers({ by, measures }: Total, sum: Figures, values: readonly S
 /** The messages that fit into a header: a few for each cause. */
 export function messagesOf(warnings: readonly QueryWarning[]): string[] {
   const byCause = Map.groupBy(warnings, ({ cause }) => cause);
-  const shown = [...byCause.values()].flatMap((alike) => alike.slice(0, DOUBTS_MAX));
+  const shown = [...byCause.values()].flatMap((alike) => alike.slice(0, TOTAL_WARNINGS_MAX));
   return shown.slice(0, HEADER_WARNINGS_MAX).map(({ message }) => message);
 }
 

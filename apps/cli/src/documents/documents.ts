@@ -119,16 +119,16 @@ function waitOf(call: Call): URLSearchParams {
 async function show(call: Call, source: DocumentSource, id: string): Promise<void> {
   const { api, stream } = source;
   const response = await api.send('GET', `${listRoute(source)}/${segment(id)}?${waitOf(call)}`);
-  const doubts = new DocumentWarnings(source, { hasWaited: call.flags.has('wait') });
-  doubts.warn(readWarningHeader(response.headers));
+  const warnings = new DocumentWarnings(source, { hasWaited: call.flags.has('wait') });
+  warnings.warn(readWarningHeader(response.headers));
   if (response.status === 404) await sayWhatExists(source, await kindsOf(api, stream), { streams: !call.json });
   const page = pageOfOne(api, response);
   if (call.flags.has('csv')) await sayCsv(rowsOf(source, [page]));
   else if (call.flags.has('columns') || call.flags.has('records')) printerOf(call, source)(page.documents);
   else sayJson(api.verbatimOf(response), call.json ? 0 : 2);
-  if (isExport(call)) doubts.sayWatermark(page.foldedThrough, page.isSplit);
-  doubts.note(page.documents);
-  await doubts.sayIncomplete(page.foldedThrough, false);
+  if (isExport(call)) warnings.sayWatermark(page.foldedThrough, page.isSplit);
+  warnings.note(page.documents);
+  await warnings.sayIncomplete(page.foldedThrough, false);
 }
 
 async function list(call: Call, source: DocumentSource): Promise<void> {
@@ -179,7 +179,7 @@ class Listing {
   count = 0;
   readonly #call: Call;
   readonly #source: DocumentSource;
-  readonly #doubts: DocumentWarnings;
+  readonly #warnings: DocumentWarnings;
   #after: string | null;
   /** The watermark of the first page, which is the lowest. */
   #foldedThrough: bigint | undefined;
@@ -192,7 +192,7 @@ class Listing {
   constructor(call: Call, source: DocumentSource) {
     this.#call = call;
     this.#source = source;
-    this.#doubts = new DocumentWarnings(source, { hasWaited: call.flags.has('wait') });
+    this.#warnings = new DocumentWarnings(source, { hasWaited: call.flags.has('wait') });
     this.#after = call.values.after ?? null;
   }
 
@@ -205,9 +205,9 @@ class Listing {
       query.set('limit', String(Math.min(PAGE, limit - this.count)));
       if (this.#after !== null) query.set('after', this.#after);
       const page = pageOf(api, await api.send('GET', `${listRoute(this.#source)}?${query}`));
-      if (page.documents.length > 0 || page.warning?.includes(SKIPPED_FOR_TYPE)) this.#doubts.warn(page.warning);
+      if (page.documents.length > 0 || page.warning?.includes(SKIPPED_FOR_TYPE)) this.#warnings.warn(page.warning);
       else this.#whyEmpty ??= page.warning;
-      this.#doubts.note(page.documents);
+      this.#warnings.note(page.documents);
       this.#foldedThrough ??= page.foldedThrough;
       for (const seq of [page.foldedThrough, ...page.documents.map(seqOf)]) this.#lastSeq = highest(this.#lastSeq, seq);
       this.#isSplit ||= page.isSplit;
@@ -224,12 +224,12 @@ class Listing {
     const isEmpty = this.count === 0;
     const ofKind = isEmpty && args.length === 2 ? ` of the kind ${this.#source.kind}` : '';
     const rest = this.#after === null ? '' : `; continue with ${shellOption('after', this.#after)}`;
-    this.#doubts.sayCountsArePerPage(this.#pageCount);
+    this.#warnings.sayCountsArePerPage(this.#pageCount);
     if (!json) complain(`${counted(this.count, 'document')}${ofKind}${rest}`);
-    if (isExport(this.#call)) this.#doubts.sayWatermark(this.#foldedThrough ?? 0n, this.#isSplit);
+    if (isExport(this.#call)) this.#warnings.sayWatermark(this.#foldedThrough ?? 0n, this.#isSplit);
     if (!this.#isSplit && (isExport(this.#call) || this.#pageCount > 1))
-      this.#doubts.sayMoved(this.#foldedThrough ?? 0n, this.#lastSeq);
-    if (isEmpty) this.#doubts.warn(this.#whyEmpty);
-    await this.#doubts.sayIncomplete(this.#foldedThrough ?? 0n, isEmpty);
+      this.#warnings.sayMoved(this.#foldedThrough ?? 0n, this.#lastSeq);
+    if (isEmpty) this.#warnings.warn(this.#whyEmpty);
+    await this.#warnings.sayIncomplete(this.#foldedThrough ?? 0n, isEmpty);
   }
 }

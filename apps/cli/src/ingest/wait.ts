@@ -82,7 +82,7 @@ export async function waitForTotals(
     report(`waiting for the totals: ${stream} is counted through ${build?.folded_through ?? 0} of ${seq}`);
     if (performance.now() - busyMs < BEGIN_MS_MAX) continue;
     // The worker may know a better reason.
-    await doubtsOfTotals(fold, stream, table);
+    await readTotalWarnings(fold, stream, table);
     const fix = build?.lacking_ops
       ? 'their rebuild is held back, and tidemark status says why'
       : 'give the fold-worker the same TIDEMARK_TABLES_DIR as ingest, and see tidemark doctor';
@@ -105,12 +105,12 @@ export async function warningsAbout(fold: Api, stream: string, table: Table, has
     ([domain, ops]) =>
       `${opsOf(ops, stream)} not folded, because no reducer handles the domain ${domain}; see tidemark fold status`,
   );
-  return [...notFolded, ...(await parkedIn(fold, stream, hasNew)), ...(await doubtsOfTotals(fold, stream, table))];
+  return [...notFolded, ...(await parkedIn(fold, stream, hasNew)), ...(await readTotalWarnings(fold, stream, table))];
 }
 
 /** Fails if a total cannot be read. */
-async function doubtsOfTotals(fold: Api, stream: string, { totals }: Table): Promise<string[]> {
-  const doubts: string[] = [];
+async function readTotalWarnings(fold: Api, stream: string, { totals }: Table): Promise<string[]> {
+  const warnings: string[] = [];
   for (const name of Object.keys(withoutRollups(totals ?? {}))) {
     const response = await fold.send('GET', `${streamRoute(stream)}/documents/${segment(name)}?limit=${PAGE}`);
     if (response.status !== 200) {
@@ -118,9 +118,9 @@ async function doubtsOfTotals(fold: Api, stream: string, { totals }: Table): Pro
       throw new Problem(`the events are stored, but the total ${name} cannot be read: ${message}`, exitCode);
     }
     const warning = readWarningHeader(response.headers);
-    if (warning !== null) doubts.push(`the total ${name}: ${warning}`);
+    if (warning !== null) warnings.push(`the total ${name}: ${warning}`);
   }
-  return doubts;
+  return warnings;
 }
 
 async function parkedIn(fold: Api, stream: string, hasNew: boolean): Promise<string[]> {

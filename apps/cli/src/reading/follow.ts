@@ -37,12 +37,12 @@ export async function follow(
   const { api, stream, kind } = source;
   const meets = filterOf(source, call.values.where);
   const shown = new Shown((document) => (id === undefined || document.id === id) && meets(document));
-  const [print, doubts] = [printerOf(call, source), new DocumentWarnings(source)];
+  const [print, warnings] = [printerOf(call, source), new DocumentWarnings(source)];
   // Waits for --min-seq, reports a wrong address at once, and tells why a filter finds nothing. The fold-worker needs
   // several groups to warn of a field that a total never finds.
   const query = new URLSearchParams([...wait, ['limit', '100']]);
   if (call.values.where !== undefined) query.set('where', call.values.where);
-  doubts.warn(pageOf(api, await api.send('GET', `${listRoute(source)}?${query}`)).warning);
+  warnings.warn(pageOf(api, await api.send('GET', `${listRoute(source)}?${query}`)).warning);
   let [left, isLive] = [Number(wholeOption(call, 'limit', 1n) ?? Infinity), false];
   for await (const page of changesOf(source, id ?? '')) {
     const { changed, removed } = shown.take(page);
@@ -51,15 +51,15 @@ export async function follow(
       if (call.json) sayJson({ stream, kind, id: gone, removed: true });
       else say(`${gone}  (removed)`);
     }
-    doubts.warn(page.warning);
-    doubts.note(changed);
-    doubts.sayUnreadable(changed);
+    warnings.warn(page.warning);
+    warnings.note(changed);
+    warnings.sayUnreadable(changed);
     left -= changed.length;
     if (!(await flush()) || left <= 0) return;
     if (isLive || !page.isComplete) continue;
     isLive = true;
     if (shown.count === 0) await sayWhatExists(source, await kindsOf(api, stream), { streams: !call.json });
-    await doubts.sayIncomplete(page.foldedThrough, shown.count === 0);
+    await warnings.sayIncomplete(page.foldedThrough, shown.count === 0);
     if (!call.json) complain(`${counted(shown.count, 'document')}; waiting for changes, Ctrl-C ends`);
   }
 }

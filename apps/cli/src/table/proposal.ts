@@ -136,7 +136,7 @@ export function isGuess({ members, count }: IdTrial, table: string): boolean {
 }
 
 /** Why a trial without an objection is still too little evidence for a proposal, or null if it is enough. */
-export function findDoubt({ members, count }: IdTrial, table: string): string | null {
+export function findWeakEvidence({ members, count }: IdTrial, table: string): string | null {
   const field = members.join();
   if (count === 0) return 'it has no values';
   if (count >= DISTINCT_IDS_MIN || !namesOwner(field, table)) return null;

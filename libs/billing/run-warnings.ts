@@ -10,7 +10,7 @@ type Counted = Warning & { readonly count: bigint };
 export const isOfPeriod = ({ cause }: Warning): boolean => cause !== undefined && OF_PERIOD.includes(cause);
 
 /** Collects the warnings of a run's queries. */
-export class Flaws {
+export class RunWarnings {
   /** By a key such as `mistyped.status` or `2026-04-01/2026-05-01 missing.price`. */
   readonly #counted = new Map<string, Counted>();
   /** The messages of warnings that cannot be accepted. */
