@@ -1,5 +1,5 @@
 import { DynamoDBClient } from '@aws-sdk/client-dynamodb';
-import { connect, type DynamoClient, type DynamodbConfig, patientClient } from '@tidemark/driver/dynamodb';
+import { connect, type DynamoClient, type DynamodbConfig, retryingClient } from '@tidemark/driver/dynamodb';
 import { Fault, PULL_PAGE_BYTES_MAX, type Runtime } from '@tidemark/kernel';
 import type { TwoPhaseLifetimeStore } from '../lifetime.ts';
 import type { OpStore } from '../port.ts';
@@ -125,7 +125,7 @@ export function dynamoMoves(
   registryTable: string,
   lifetime: DynamoLifetime,
 ): Pick<DynamodbStores, 'transfer' | 'prefixRegistry'> {
-  const table = new OpsTable(patientClient(options.client, options), options.table);
+  const table = new OpsTable(retryingClient(options.client, options), options.table);
   const prefixes = dynamodbPrefixRegistry({ ...options, table: registryTable });
   return {
     transfer: new DynamoTransfer({ ...options, table, registryTable, lifetime }),

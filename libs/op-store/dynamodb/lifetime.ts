@@ -1,4 +1,4 @@
-import { patientClient } from '@tidemark/driver/dynamodb';
+import { retryingClient } from '@tidemark/driver/dynamodb';
 import { Fault, mapConcurrent } from '@tidemark/kernel';
 import { claimSeq, I64_MAX } from '@tidemark/wire';
 import {
@@ -50,7 +50,7 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
     this.due = new DynamoDueList(options.table, this.state);
     this.torn = new TornEnds(options.table, this, (stream) => this.#stored(stream), options.clock);
     this.#options = options;
-    this.#ops = new Items(patientClient(options.table.client, options), options.table.name);
+    this.#ops = new Items(retryingClient(options.table.client, options), options.table.name);
     this.#claims = new ClaimReader(options.table, options.clock, options.log);
   }
 

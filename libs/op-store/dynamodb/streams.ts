@@ -10,7 +10,7 @@ import {
   mapWriteError,
   nameOf,
   paginate,
-  patientClient,
+  retryingClient,
 } from '@tidemark/driver/dynamodb';
 import {
   asFault,
@@ -202,7 +202,7 @@ export async function deleteOps(
   top: bigint,
   onDeleted?: (seq: bigint) => void,
 ): Promise<void> {
-  const table = new OpsTable(patientClient(options.table.client, options), options.table.name);
+  const table = new OpsTable(retryingClient(options.table.client, options), options.table.name);
   for (let after = 0n; after < top;) {
     const { items } = await table.opsAbove(stream, after, OPS_MAX);
     const ops = items.map(toDelete).filter(({ seq }) => seq <= top);
@@ -318,7 +318,7 @@ export async function raise(
     ExpressionAttributeValues: { ':top': { N: String(top) } },
   });
   try {
-    await patientClient(table.client, options).send(command);
+    await retryingClient(table.client, options).send(command);
   } catch (thrown) {
     // An append or another erasure has raised it meanwhile.
     if (nameOf(thrown) !== 'ConditionalCheckFailedException') throw mapWriteError(thrown, table.name);

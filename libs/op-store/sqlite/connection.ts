@@ -73,7 +73,7 @@ export class SqliteConnection {
     writer = new ThreadWriter(options) as Writer,
   ): Promise<SqliteConnection> {
     const opening = { ...options, busyTimeoutMs: BUSY_SLICE_MS, synchronous: 'FULL' } as const;
-    const handle = await patiently(options, () => openSqlite(opening, SCHEMA));
+    const handle = await withRetries(options, () => openSqlite(opening, SCHEMA));
     return new SqliteConnection(options, handle, writer);
   }
 
@@ -84,7 +84,7 @@ export class SqliteConnection {
 
   /** Runs synchronous work that changes nothing. */
   read<T>(work: () => T): Promise<T> {
-    return patiently(this.#options, () => {
+    return withRetries(this.#options, () => {
       if (this.#closing !== undefined) throw new Fault('unavailable', `${this.#options.file} is closed`);
       return work();
     });
@@ -123,7 +123,7 @@ export class SqliteConnection {
 }
 
 /** Tries again while another process holds the lock, up to the timeout. Any other error is thrown as a Fault. */
-async function patiently<T>(options: ConnectionOptions, work: () => T | Promise<T>): Promise<T> {
+async function withRetries<T>(options: ConnectionOptions, work: () => T | Promise<T>): Promise<T> {
   const { file, clock, sleeper, busyTimeoutMs } = options;
   const deadlineMs = clock.monotonic() + busyTimeoutMs;
   for (;;) {

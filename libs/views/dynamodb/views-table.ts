@@ -12,7 +12,7 @@ import {
   mapWriteError,
   nameOf,
   type DynamoClient,
-  patientClient,
+  retryingClient,
   type Waits,
 } from '@tidemark/driver/dynamodb';
 import { type BackoffShape, Fault, backoffMs } from '@tidemark/kernel';
@@ -75,7 +75,7 @@ export class ViewsTable {
   /** Without `waits` it does not wait. */
   constructor(client: DynamoClient, name: string, waits?: Waits) {
     this.#client = client;
-    this.#writer = waits ? patientClient(client, waits, THROTTLED_ATTEMPTS_MAX) : client;
+    this.#writer = waits ? retryingClient(client, waits, THROTTLED_ATTEMPTS_MAX) : client;
     this.name = name;
     this.#waits = waits;
   }

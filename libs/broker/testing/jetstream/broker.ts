@@ -16,7 +16,7 @@ import { baseOf } from '../../jetstream/queues.ts';
 export { drain, LONG_MS, publish, TENANT, textsOf, TOPIC };
 
 /** Longer than in production, so that a slow machine is not taken for a lost answer. */
-const PATIENT = { connectTimeoutMs: 20_000, timeoutMs: 20_000, patienceMs: 40_000 };
+const LONG_TIMEOUTS = { connectTimeoutMs: 20_000, timeoutMs: 20_000, patienceMs: 40_000 };
 
 export interface Logged {
   readonly message: string;
@@ -38,7 +38,7 @@ export class SpecBroker implements BrokerHarness {
   }
 
   open(options: Partial<JetStreamBrokerOptions> = {}): Promise<Broker> {
-    return this.#connect({ reconnectWaitMs: 100, ...PATIENT, ...this.#options, ...options });
+    return this.#connect({ reconnectWaitMs: 100, ...LONG_TIMEOUTS, ...this.#options, ...options });
   }
 
   /** With the timeouts of production. */
@@ -84,7 +84,7 @@ export class SpecBroker implements BrokerHarness {
 /** Creates and deletes streams as an operator would. */
 export async function operatorOf(servers: string | readonly string[]) {
   const connection = await connect({ servers: typeof servers === 'string' ? servers : [...servers] });
-  const { streams, consumers } = await connection.jetstreamManager({ timeout: PATIENT.timeoutMs });
+  const { streams, consumers } = await connection.jetstreamManager({ timeout: LONG_TIMEOUTS.timeoutMs });
   return { connection, streams, consumers, [Symbol.asyncDispose]: () => connection.close() };
 }
 
@@ -113,7 +113,7 @@ export async function storedIn(servers: string | readonly string[], stream: stri
 async function read(servers: string | readonly string[], stream: string): Promise<Stored[]> {
   const connection = await connect({ servers: typeof servers === 'string' ? servers : [...servers] });
   try {
-    const client = connection.jetstream({ timeout: PATIENT.timeoutMs });
+    const client = connection.jetstream({ timeout: LONG_TIMEOUTS.timeoutMs });
     const { state, created } = await (await client.jetstreamManager(false)).streams.info(stream);
     if (state.messages === 0) return [];
     const stored: Stored[] = [];

@@ -18,7 +18,7 @@ const BACKOFF: BackoffShape = { baseMs: 50, ceilingMs: 1000 };
 /** About a minute. */
 const ATTEMPTS_MAX = 100;
 
-const patientClients = new WeakSet<DynamoClient>();
+const retryingClients = new WeakSet<DynamoClient>();
 
 /**
  * A client for bulk work. It retries a call that was throttled or met another transaction, so the work before that call
@@ -26,12 +26,12 @@ const patientClients = new WeakSet<DynamoClient>();
  * client's calls: parallel calls compete for one key, and any of them may lose for long.
  *
  * The rounds of an append, which pass `mayArrive`, are not retried: they must end in time, and have their own backoff.
- * A client that is already patient is returned as it is.
+ * A client that already retries is returned as it is.
  */
-export function patientClient(client: DynamoClient, waits: Waits, attemptsMax = ATTEMPTS_MAX): DynamoClient {
-  if (patientClients.has(client)) return client;
+export function retryingClient(client: DynamoClient, waits: Waits, attemptsMax = ATTEMPTS_MAX): DynamoClient {
+  if (retryingClients.has(client)) return client;
   let served = 0;
-  const patient: DynamoClient = {
+  const retrying: DynamoClient = {
     async send(command, options) {
       if (options?.mayArrive) return client.send(command, options);
       for (let attempt = 0, fruitless = 0, lostResponses = 0, seen = served; ; attempt++) {
@@ -52,8 +52,8 @@ export function patientClient(client: DynamoClient, waits: Waits, attemptsMax = 
       }
     },
   };
-  patientClients.add(patient);
-  return patient;
+  retryingClients.add(retrying);
+  return retrying;
 }
 
 /** Null unless waiting can help. A cancelled transaction becomes the error that a single write would have got. */

@@ -2,7 +2,7 @@ import { PutItemCommand } from '@aws-sdk/client-dynamodb';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import type { DynamoClient, SendOptions } from './client.ts';
 import { mapWriteError } from './errors.ts';
-import { patientClient } from './patient.ts';
+import { retryingClient } from './retrying.ts';
 
 const PUT = new PutItemCommand({ TableName: 'ops', Item: {} });
 const WAITS = { sleeper: { sleep: async () => {} }, random: new SeededRandom(1) };
@@ -16,7 +16,7 @@ const cancelled = (...codes: string[]) =>
 async function resultOf(errors: readonly Error[], options?: SendOptions) {
   let sent = 0;
   const send = async () => (sent++ < errors.length ? Promise.reject(errors[sent - 1]) : {});
-  const fault = await patientClient({ send } as DynamoClient, WAITS, 3)
+  const fault = await retryingClient({ send } as DynamoClient, WAITS, 3)
     .send(PUT, options)
     .then(
       () => null,
@@ -58,7 +58,7 @@ test('a call waits for as long as other calls are served', async () => {
   let losses = 0;
   const send = async (command: unknown) => (command === PUT && losses++ < 50 ? Promise.reject(throttled()) : {});
   const sleep = async () => void (await client.send(new PutItemCommand(PUT.input)));
-  const client: DynamoClient = patientClient({ send } as DynamoClient, { ...WAITS, sleeper: { sleep } }, 3);
+  const client: DynamoClient = retryingClient({ send } as DynamoClient, { ...WAITS, sleeper: { sleep } }, 3);
   expect(await client.send(PUT)).toEqual({});
-  expect(patientClient(client, WAITS)).toBe(client);
+  expect(retryingClient(client, WAITS)).toBe(client);
 });
