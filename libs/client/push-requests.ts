@@ -121,12 +121,12 @@ export async function takesJoined(service: Service): Promise<boolean> {
 
 /** Ends each attempt when its line of the answer arrives. Rejects if the request ends before all have one. */
 export async function sendJoined(service: Service, wanted: readonly Attempt[]): Promise<void> {
-  const unwanted = new AbortController();
+  const abort = new AbortController();
   const tokenRefused = wanted.some(({ batch }) => batch.tokenRefused);
-  const httpRequest = await service.ask({ ...JOINED, signal: unwanted.signal }, tokenRefused);
+  const httpRequest = await service.ask({ ...JOINED, signal: abort.signal }, tokenRefused);
   const attempts = wanted.filter(({ isEnded }) => !isEnded);
   const areEnded = () => attempts.every(({ isEnded }) => isEnded);
-  const leaveRequest = () => void (areEnded() && unwanted.abort());
+  const leaveRequest = () => void (areEnded() && abort.abort());
   let body = '';
   for (const attempt of attempts) {
     attempt.leaveRequest = leaveRequest;

@@ -46,8 +46,8 @@ export class TableMarks {
 
   async kinds(views: Pick<Views, 'kinds'>): Promise<Set<string>> {
     const kinds = await Promise.all(this.marks.map(({ stream, mark }) => views.kinds(stream, mark.epoch)));
-    const unwanted = this.marks.flatMap(({ mark }) => obsoleteKinds(mark));
-    return new Set(kinds.flat().filter((kind) => !unwanted.includes(kind)));
+    const obsolete = this.marks.flatMap(({ mark }) => obsoleteKinds(mark));
+    return new Set(kinds.flat().filter((kind) => !obsolete.includes(kind)));
   }
 
   /**
