@@ -38,9 +38,9 @@ export class QueueAges {
       return 0;
     }
     const nowMs = this.#clock.monotonic();
-    const sightings = (this.#byQueue.get(queue) ?? []).filter((one) => one.newest >= oldest);
+    const sightings = (this.#byQueue.get(queue) ?? []).filter((sighting) => sighting.newest >= oldest);
     // A queue that was restored uses its numbers again.
-    for (const one of sightings) if (one.newest > newest) one.newest = newest;
+    for (const sighting of sightings) if (sighting.newest > newest) sighting.newest = newest;
     const last = sightings.at(-1);
     // At the limit, new messages count as older than they are, which is the safe side.
     if (last !== undefined && sightings.length === SIGHTINGS_MAX) last.newest = newest;

@@ -83,7 +83,7 @@ function pageIn(members: Members): ChangesPage {
   if (!Array.isArray(removed)) throw new Fault('invalid', 'removed: expected an array');
   return {
     reset: members.truth('reset'),
-    documents: members.list('documents').map((one) => documentIn(one, foldedThrough)),
+    documents: members.list('documents').map((document) => documentIn(document, foldedThrough)),
     removed: removed.map(String),
     complete: members.truth('complete'),
     foldedThrough,

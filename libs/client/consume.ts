@@ -74,15 +74,15 @@ export async function consume(
     handler,
     inTurn: (work) => (turn = turn.then(work).catch(fail)),
     onSplit(partitions) {
-      for (const [at, one] of partitionNames(stream, partitions).entries())
-        if (at % workers === nth - 1 && !runs.has(one)) start(one, undefined);
+      for (const [at, partition] of partitionNames(stream, partitions).entries())
+        if (at % workers === nth - 1 && !runs.has(partition)) start(partition, undefined);
     },
   };
   let { signal } = stop;
-  const start = (one: string, from: ConsumeOptions['from']): void => {
+  const start = (partition: string, from: ConsumeOptions['from']): void => {
     // The signals form a chain, because Node warns of more than ten listeners on one.
     signal = following(signal).signal;
-    runs.set(one, consumeStream(service, one, name, shared, { ...options, from, signal }).catch(fail));
+    runs.set(partition, consumeStream(service, partition, name, shared, { ...options, from, signal }).catch(fail));
   };
   start(stream, options.from);
   for (const run of runs.values()) await run;

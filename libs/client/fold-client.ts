@@ -269,7 +269,7 @@ function whereText(value: unknown): string {
 function pageIn(response: HttpResponse, stream: string): DocumentsPage {
   const members = Members.of(response.body);
   const foldedThrough = members.int64('folded_through');
-  const documents = members.list('documents').map((one) => documentIn(one, foldedThrough, stream));
+  const documents = members.list('documents').map((document) => documentIn(document, foldedThrough, stream));
   const next = members.next();
   return {
     kind: 'page',

@@ -144,9 +144,9 @@ export class MarkFindings {
   /** See FoldStatus. `notFoldedMax`: streams and domains to list, those with the most ops first. */
   status(notFoldedMax: number): Pick<FoldStatus, 'lacking' | 'changed' | 'notFolded'> {
     const lacking = new Map<string, number>();
-    for (const [domain, revision] of [...this.#lacking.values()].flatMap((one) => [...one]))
+    for (const [domain, revision] of [...this.#lacking.values()].flatMap((revisions) => [...revisions]))
       lacking.set(domain, Math.max(revision, lacking.get(domain) ?? 0));
-    const changed = [...new Set([...this.#changed.values()].flatMap((one) => [...one.keys()]))].sort();
+    const changed = [...new Set([...this.#changed.values()].flatMap((changes) => [...changes.keys()]))].sort();
     const notFolded = [...this.#notFolded].flatMap(([stream, domains]) =>
       [...domains].map(([domain, ops]) => ({ stream, domain, ops, hasReducer: this.#revisions.has(domain) })),
     );

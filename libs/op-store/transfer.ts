@@ -115,7 +115,7 @@ export function assertServes(mark: MoveMark | null): void {
  */
 export function namingMove(thrown: unknown): unknown {
   const { code, message, outcome } = asFault(thrown);
-  const text = [SEALED, FILLING].find((one) => message.includes(one));
+  const text = [SEALED, FILLING].find((marker) => message.includes(marker));
   if (text === undefined || isInputFault(asFault(thrown))) return thrown;
   // SQLite has rolled the transaction back, but its driver does not know the error.
   return new Fault('unavailable', text, { summary: text, outcome: code === 'internal' ? 'not-done' : outcome });

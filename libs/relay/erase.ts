@@ -35,8 +35,8 @@ export async function eraseStream(options: EraseOptions, stream: string, caller:
     erased += await opStore.erase(partition).catch(partly(`erased only up to ${partition}`));
   log.warn({ ...call, erased: String(erased) }, 'stream erased');
   await acceptRecordsAgain(options, stream, call);
-  for (const one of streams)
-    await consumers.dropErased(one).catch(partly('erased, but webhooks still count its parked batches'));
+  for (const partition of streams)
+    await consumers.dropErased(partition).catch(partly('erased, but webhooks still count its parked batches'));
   const obstacle = await opStore.overwriteRemoved?.(stream);
   if (obstacle) log.warn(call, `files still have bytes of the erased stream: ${obstacle}`);
   const head = await opStore.head(stream).catch((thrown: unknown) => {

@@ -33,18 +33,18 @@ export function sortForRelay(relay: string, queueNames: readonly string[]): stri
 
 /** Gives each of the `free` queues to the relay that has the fewest, and evens out what is left. */
 export function partOf(relay: string, { relays, holders }: Shares, free: readonly string[]): QueueShare {
-  const counts = new Map(relays.map((one) => [one, 0]));
-  const countOf = (one: string): number => counts.get(one)!;
+  const counts = new Map(relays.map((member) => [member, 0]));
+  const countOf = (member: string): number => counts.get(member)!;
   for (const holder of holders.values()) if (counts.has(holder)) counts.set(holder, countOf(holder) + 1);
   const take: string[] = [];
   for (const queueName of free.toSorted()) {
-    const taker = relays.reduce((least, one) => (countOf(one) < countOf(least) ? one : least));
+    const taker = relays.reduce((least, member) => (countOf(member) < countOf(least) ? member : least));
     counts.set(taker, countOf(taker) + 1);
     if (taker === relay) take.push(queueName);
   }
   const total = [...counts.values()].reduce((sum, count) => sum + count, 0);
   const mean = total / relays.length;
-  if (relays.every((one) => Math.abs(countOf(one) - mean) <= TOLERANCE * mean)) return { take, surplus: 0 };
+  if (relays.every((member) => Math.abs(countOf(member) - mean) <= TOLERANCE * mean)) return { take, surplus: 0 };
   // What cannot be divided stays with those that have the most, so that the fewest queues move.
   const rank = relays.toSorted((a, b) => countOf(b) - countOf(a)).indexOf(relay);
   const share = Math.floor(mean) + (rank < total % relays.length ? 1 : 0);

@@ -15,7 +15,8 @@ export function tablesReport(
   inUse: Iterable<readonly [stream: string, rules: FoldRules]>,
 ): TablesReport {
   const rules: Record<string, string> = {};
-  for (const [stream, one] of inUse) if (changesFold(one) || one.indexed.length > 0) rules[stream] = fingerprintOf(one);
+  for (const [stream, fold] of inUse)
+    if (changesFold(fold) || fold.indexed.length > 0) rules[stream] = fingerprintOf(fold);
   return { folder, problems: problems.slice(0, PROBLEMS_MAX), rules };
 }
 

@@ -99,7 +99,7 @@ export function valuesInRecord(record: JsonValue, place: RecordField): readonly 
 
 /** An array stands for its elements. */
 export function isMet({ tests }: Demand, values: readonly JsonValue[]): boolean {
-  const passes = (value: JsonValue) => isScalar(value) && tests.every((one) => isAs(one.test, compare(value, one)));
+  const passes = (value: JsonValue) => isScalar(value) && tests.every((test) => isAs(test.test, compare(value, test)));
   return values.some((value) => (Array.isArray(value) ? value.some(passes) : passes(value)));
 }
 

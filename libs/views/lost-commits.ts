@@ -23,7 +23,7 @@ export async function noteLostCommits(
     const notes = { ...NO_NOTES, ...stored.notes, lostCommits };
     const saved = await updateMark(views, stream, stored, { notes });
     if (saved !== null) return saved;
-    const newer = [await views.build(stream), await views.mark(stream)].find((one) => one?.epoch === epoch);
+    const newer = [await views.build(stream), await views.mark(stream)].find((candidate) => candidate?.epoch === epoch);
     if (!newer || newer.version < version) return null;
     stored = newer;
   }

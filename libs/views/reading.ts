@@ -46,9 +46,9 @@ function* membersIn(rows: Iterable<CellRow>): Generator<NamedMember> {
 /** Cuts a part out of a document, for a store that keeps each document whole. */
 export function partOfDocument(document: Document | null, after: MemberName | null, bytesMax: number): DocumentPart {
   const all = [...(document?.fields ?? [])].flatMap(([field, { shape, members }]) =>
-    [...members].map(([member, one]) => ({ field, shape, member, ...one })),
+    [...members].map(([member, stored]) => ({ field, shape, member, ...stored })),
   );
-  const left = all.filter((one) => after === null || compareNames(one, after) > 0);
+  const left = all.filter((member) => after === null || compareNames(member, after) > 0);
   return firstPart(left.sort(compareNames), bytesMax);
 }
 
@@ -58,10 +58,10 @@ const compareNames = (a: MemberName, b: MemberName): number =>
 function firstPart(all: Iterable<NamedMember>, bytesMax: number): DocumentPart {
   const members: NamedMember[] = [];
   let bytes = 0;
-  for (const one of all) {
-    members.push(one);
-    bytes += bytesOf(one);
-    if (bytes > bytesMax) return { members, next: { field: one.field, member: one.member } };
+  for (const member of all) {
+    members.push(member);
+    bytes += bytesOf(member);
+    if (bytes > bytesMax) return { members, next: { field: member.field, member: member.member } };
   }
   return { members, next: null };
 }

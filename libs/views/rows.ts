@@ -34,7 +34,7 @@ export function markCells(
   const [ahead, holes, skipped] = [ranges.ahead.map(pair), ranges.holes.map(triple), ranges.skipped.map(pair)];
   const [first, ...others] = [...revisions].sort(([a], [b]) => (a < b ? -1 : 1));
   const noted = first === undefined ? [] : [notes === undefined ? first : [...first, notesCell(notes)], ...others];
-  return [foldedThrough, floor, ...([ahead, holes, skipped, noted].map((one) => JSON.stringify(one)) as Texts)];
+  return [foldedThrough, floor, ...([ahead, holes, skipped, noted].map((cells) => JSON.stringify(cells)) as Texts)];
 }
 
 type Texts = [string, string, string, string];

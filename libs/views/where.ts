@@ -39,7 +39,7 @@ function conditionsOn(field: string, value: JsonValue): readonly Condition[] {
   const [twice] = value.repeated;
   if (twice !== undefined) throw refused(`${JSON.stringify(twice)} is given twice for ${JSON.stringify(field)}`);
   return [...value.members].map(([name, bound]) => {
-    const test = TESTS.find((one) => one === name);
+    const test = TESTS.find((candidate) => candidate === name);
     if (test !== undefined) return { field, test, value: scalarText(field, bound) };
     const outer = field === 'body' ? [] : placeOf(field).path;
     const fix = `a field of a record is named like ${JSON.stringify(spellingOf([...outer, name]))}`;

@@ -38,7 +38,7 @@ export function columnsOf(records: readonly unknown[]): { members: Member[]; omi
     const inner = values.every((value) => typeOf(value) === 'object') ? namesOf(values) : [];
     if (inner.length === 0 || inner.length - 1 > room) return [[name]];
     room -= inner.length - 1;
-    return inner.map((one) => [name, one]);
+    return inner.map((innerName) => [name, innerName]);
   });
   return { members, omitted: Math.max(0, names.length - COLUMNS_MAX) };
 }

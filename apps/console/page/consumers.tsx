@@ -67,10 +67,10 @@ const COLUMNS: Column<Consumer>[] = [
   ['Kind', ({ kind }) => kind, 'short'],
   ['Cursor', ({ cursor }) => `${cursor}`, 'number'],
   ['Lag', ({ lag }) => count(lag), 'number'],
-  ['Moved at', (one) => <Time of={one.moved_at} />],
+  ['Moved at', (consumer) => <Time of={consumer.moved_at} />],
   ['Holder', ({ holder }) => (holder === null ? 'none' : <Text of={holder.worker} />)],
-  ['Trouble', (one) => <Trouble of={one} />, 'wide'],
-  ['Actions', (one) => <Move of={one} />, 'actions'],
+  ['Trouble', (consumer) => <Trouble of={consumer} />, 'wide'],
+  ['Actions', (consumer) => <Move of={consumer} />, 'actions'],
 ];
 
 function Trouble({ of: { failure, parked } }: { of: Consumer }) {

@@ -173,7 +173,7 @@ function Grid({ found, placeOf }: { found: Found<Document>; placeOf: (id: string
   const sort = isWhole(found) ? (route().query.get('sort') ?? '') : null;
   const [by, sign] = sort?.startsWith('-') ? [sort.slice(1), -1 as const] : [sort, 1 as const];
   const sortedBy = members.find((member) => pointerOf(member) === by);
-  const all = sortedBy ? sorted(found.items, (one) => cellOf(one, sortedBy), sign) : found.items;
+  const all = sortedBy ? sorted(found.items, (document) => cellOf(document, sortedBy), sign) : found.items;
   const rows = all.slice(firstRow(found), firstRow(found) + ROWS);
   const columns = members.map((member) => {
     const types = rows.map((row) => typeOf(cellOf(row, member) ?? null));

@@ -35,7 +35,7 @@ export function Explorer({ total }: { total: NamedTotal }) {
     of.length > 1 && (
       <label>
         {label}
-        <Choice label={label} of={of} chosen={chosen} choose={(one) => (location.hash = linkTo({ [name]: one }))} />
+        <Choice label={label} of={of} chosen={chosen} choose={(value) => (location.hash = linkTo({ [name]: value }))} />
       </label>
     );
   const input = (label: string, name: string, type: 'date' | 'search') => (

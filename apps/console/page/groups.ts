@@ -31,11 +31,11 @@ export const PERIODS = {
 
 /** The period that ranges and windows refer to. */
 export function periodOf({ by = [] }: TotalRule): PeriodRule | undefined {
-  const periods = by.filter((one) => typeof one !== 'string');
+  const periods = by.filter((grouping) => typeof grouping !== 'string');
   return periods.find(({ field }) => field !== undefined) ?? periods[0];
 }
 
-export const fieldsOf = ({ by = [] }: TotalRule): string[] => by.filter((one) => typeof one === 'string');
+export const fieldsOf = ({ by = [] }: TotalRule): string[] => by.filter((grouping) => typeof grouping === 'string');
 
 export function recentFrom({ every }: PeriodRule, nowMs: number): string {
   const date = new Date(nowMs - PERIODS[every].recentDays * DAY_MS).toISOString();

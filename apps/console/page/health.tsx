@@ -26,7 +26,9 @@ export function WithHealth({ stream, children }: { stream: string; children: Chi
   const isWrong = problems.length > 0 || (progress.error !== undefined && progress.error.status !== 403);
   const summary = (
     <Card>
-      <Loaded of={progress}>{(one) => (one.partitions ? <Partitions {...one} /> : <Summary {...one} />)}</Loaded>
+      <Loaded of={progress}>
+        {(value) => (value.partitions ? <Partitions {...value} /> : <Summary {...value} />)}
+      </Loaded>
     </Card>
   );
   return (

@@ -55,14 +55,14 @@ export function OneOp({ stream, seq }: { stream: string; seq: string }) {
   const found = useLoad(async () => opsBetween(stream, seqOf(seq) - 1n, seqOf(seq)), seq, null);
   return (
     <Loaded of={found}>
-      {([one]) => {
-        if (one === undefined)
+      {([entry]) => {
+        if (entry === undefined)
           return (
             <Card>
               <p class="empty">The log has no op at seq {seq}.</p>
             </Card>
           );
-        const { value = null, ...envelope } = one.op;
+        const { value = null, ...envelope } = entry.op;
         const parsed = value === null ? null : parseJson(value);
         const facts = Object.entries(envelope).map(([name, member]) => [
           name,
@@ -72,7 +72,7 @@ export function OneOp({ stream, seq }: { stream: string; seq: string }) {
           <div class="pair lopsided">
             <Card
               title={parsed === undefined ? 'Value, which is not JSON' : 'Value'}
-              aside={documentLink(stream, one.op)}
+              aside={documentLink(stream, entry.op)}
             >
               <Json key={seq} of={parsed === undefined ? value : parsed} />
             </Card>

@@ -84,7 +84,7 @@ export function Overview() {
   const system = useSystem();
   const { ingest, relay, 'fold-worker': fold, queues, summary } = system;
   const rates = [ingest.rate('stored'), relay.rate('appended'), fold.rate('folded'), ingest.rate('duplicate')];
-  const backlog = [queues.value && sum(queues.value.items, (one) => one.messages), summary.value?.lag_ops];
+  const backlog = [queues.value && sum(queues.value.items, (queue) => queue.messages), summary.value?.lag_ops];
   return (
     <>
       <div class="spread">
@@ -167,14 +167,14 @@ function EventPath({ ingest, relay, 'fold-worker': fold, queues, summary: { valu
       </Stage>
       <Stage
         name="Queue"
-        value={total(queues, (one) => one.messages)}
+        value={total(queues, (queue) => queue.messages)}
         unit="events waiting"
         flow={relay.rate('appended') ?? null}
       >
         {{
-          Size: queues.value ? bytes(sum(queues.value.items, (one) => one.bytes)) : '–',
+          Size: queues.value ? bytes(sum(queues.value.items, (queue) => queue.bytes)) : '–',
           Oldest: oldestMs ? duration(oldestMs) : '–',
-          'Dead letters': <Alarm to="#/dead-letters" text={total(queues, (one) => one.dead_letters)} />,
+          'Dead letters': <Alarm to="#/dead-letters" text={total(queues, (queue) => queue.dead_letters)} />,
         }}
       </Stage>
       <Stage

@@ -37,7 +37,7 @@ export const DeadLettersView = ({ id }: { id: string | undefined }) => (
     </Heading>
     <Choice
       source={QUEUES}
-      countOf={(one) => count(one.dead_letters)}
+      countOf={(queue) => count(queue.dead_letters)}
       label="Tenant"
       empty="There are no dead letters."
     >
@@ -103,7 +103,7 @@ function Choice<Item>(props: {
 
 const WHY: Column<Parked>[] = [
   ['Reason', ({ reason }) => <Text of={reason} max={2000} />, 'wide'],
-  ['Parked at', (one) => <Time of={one.parked_at} />],
+  ['Parked at', (parked) => <Time of={parked.parked_at} />],
 ];
 
 export function ParkedOps({ stream: name }: { stream: string }) {

@@ -37,8 +37,8 @@ export function RejectsNotice({ streams }: { streams: readonly (Ends & { stream:
   if (streams.length === 0) return null;
   return (
     <ul class="notice bad" aria-label="Rejects">
-      {streams.slice(0, NEWEST).map((one) => (
-        <RejectsLine key={one.stream} {...one} />
+      {streams.slice(0, NEWEST).map((entry) => (
+        <RejectsLine key={entry.stream} {...entry} />
       ))}
       {streams.length > NEWEST && (
         <li>
@@ -90,12 +90,12 @@ export function Rejects({ tenant, table }: Topic) {
   if (newest.value === undefined || !newest.value.items.some(isReject)) return null;
   const columns: Column<Op>[] = [
     ['Time', ({ op }) => <Time of={op.wall_clock} />, 'short'],
-    ['Reason', (one) => <Text of={memberOf(one, 'error')} max={1000} />, 'wide'],
+    ['Reason', (entry) => <Text of={memberOf(entry, 'error')} max={1000} />, 'wide'],
     [
       'Record',
-      (one) => (
+      (entry) => (
         <code class="line">
-          <Link to={path`#/streams/${stream}/ops/${one.seq}`} text={memberOf(one, 'text')} />
+          <Link to={path`#/streams/${stream}/ops/${entry.seq}`} text={memberOf(entry, 'text')} />
         </code>
       ),
       'wide',

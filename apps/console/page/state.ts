@@ -34,7 +34,7 @@ export function useRight(action: string, tenant: string | null = null, stream: s
       (actions.includes(action) ||
         (action === 'observe' && actions.includes('admin')) ||
         (action === 'insert' && actions.includes('write'))) &&
-      (tenants === '*' || tenants.some((one) => one === tenant)) &&
+      (tenants === '*' || tenants.some((granted) => granted === tenant)) &&
       (streams === '*' || streams.some(fits)),
   );
 }

@@ -46,13 +46,13 @@ async function wholeTable(row: StreamRow): Promise<StreamRow> {
   const { table } = row;
   if (table === undefined) return row;
   const pages = await Promise.all([rowsOf(table).page(null, 1), whole(rowsOf(`${table}~`))]);
-  const all = new Map(pages.flatMap(({ items }) => items).map((one) => [one.stream, one]));
-  const parts = [...all.values()].filter((one) => one.table === table && one.stream !== layoutName(table));
+  const all = new Map(pages.flatMap(({ items }) => items).map((entry) => [entry.stream, entry]));
+  const parts = [...all.values()].filter((entry) => entry.table === table && entry.stream !== layoutName(table));
   const sums = (['head', 'folded_through', 'lag_ops', 'parked', 'not_folded'] as const).map((name) => [
     name,
-    sum(parts, (one) => one[name]),
+    sum(parts, (entry) => entry[name]),
   ]);
-  const build = parts.find((one) => one.build !== null)?.build ?? null;
+  const build = parts.find((entry) => entry.build !== null)?.build ?? null;
   return { ...row, ...parts.sort(byNeed)[0], ...Object.fromEntries(sums), stream: table, build };
 }
 

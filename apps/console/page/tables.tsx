@@ -95,7 +95,7 @@ export function OneTable({ tenant, name }: { tenant: string; name: string }) {
           A table of <Link to={path`#/tables/${tenant}`} text={`tenant ${tenant}`} />.
         </Heading>
         <div class="chips">
-          {tables.value?.find((one) => one.name === name)?.documents !== false && (
+          {tables.value?.find((candidate) => candidate.name === name)?.documents !== false && (
             <a class="button" href={path`#/streams/${stream}/documents/${name}`}>
               Records
             </a>
@@ -109,7 +109,7 @@ export function OneTable({ tenant, name }: { tenant: string; name: string }) {
       <WithHealth stream={stream}>
         <Loaded of={tables}>
           {(all) => {
-            const table = all.find((one) => one.name === name);
+            const table = all.find((candidate) => candidate.name === name);
             if (table === undefined) return <p class="empty">This tenant has no such table that you may use.</p>;
             return (
               <>
@@ -130,7 +130,9 @@ export function OneTable({ tenant, name }: { tenant: string; name: string }) {
 export function OneTotal({ tenant, table, name }: { tenant: string; table: string; name: string }) {
   const stream = streamOf(tenant, table);
   const tables = useTables(tenant);
-  const rule = valueAt(tables.value?.find((one) => one.name === table)?.totals, [name]) as TotalRule | undefined;
+  const rule = valueAt(tables.value?.find((candidate) => candidate.name === table)?.totals, [name]) as
+    | TotalRule
+    | undefined;
   return (
     <>
       <Heading title={name}>

@@ -16,7 +16,11 @@ export function parseJson(text: string): unknown {
 }
 
 export const jsonText = (value: unknown, indent = 0): string =>
-  JSON.stringify(value, (_name, one: unknown) => (typeof one === 'bigint' ? exact.rawJSON(`${one}`) : one), indent);
+  JSON.stringify(
+    value,
+    (_name, member: unknown) => (typeof member === 'bigint' ? exact.rawJSON(`${member}`) : member),
+    indent,
+  );
 
 /** Returns the JSON type of a value from `parseJson`. */
 export function typeOf(value: unknown): 'null' | 'boolean' | 'number' | 'string' | 'array' | 'object' {
@@ -57,7 +61,7 @@ const UNITS = [
 ] as const;
 
 export function duration(ms: bigint): string {
-  const [size, unit] = UNITS.find(([one]) => ms >= 2n * one) ?? [1n, 'ms'];
+  const [size, unit] = UNITS.find(([unitMs]) => ms >= 2n * unitMs) ?? [1n, 'ms'];
   return `${ms / size} ${unit}`;
 }
 

@@ -10,7 +10,7 @@ const PERIODS_MAX = 400;
 function axisOf(amounts: readonly Decimal[]) {
   const ticks = ticksOf(amounts);
   const barOf = (amount: Decimal) => {
-    const [zero, end] = [ZERO, amount].map((one) => shareOf(one, ticks[0]!, ticks.at(-1)!)) as [number, number];
+    const [zero, end] = [ZERO, amount].map((value) => shareOf(value, ticks[0]!, ticks.at(-1)!)) as [number, number];
     return { start: `${Math.min(zero, end)}%`, size: `${Math.abs(end - zero)}%` };
   };
   return { ticks, barOf };

@@ -71,8 +71,10 @@ export const Rows = ({ of, children }: { of: Loading<Queried>; children: (found:
 );
 
 export function described({ by = [], where }: TotalRule): string {
-  const groupings = by.map((one) =>
-    typeof one === 'string' ? one : `${one.every} of ${one.field ?? 'arrival'} (${one.zone ?? 'UTC'})`,
+  const groupings = by.map((grouping) =>
+    typeof grouping === 'string'
+      ? grouping
+      : `${grouping.every} of ${grouping.field ?? 'arrival'} (${grouping.zone ?? 'UTC'})`,
   );
   return `${by.length > 0 ? `By ${groupings.join(' and ')}` : 'Of all events'}${where ? `, where ${jsonText(where)}` : ''}`;
 }
@@ -118,7 +120,7 @@ export const Choice = (props: {
   label: string;
   of: readonly string[];
   chosen: string | undefined;
-  choose: (one: string) => void;
+  choose: (choice: string) => void;
 }) => (
   <select
     aria-label={visible(props.label)}

@@ -64,16 +64,16 @@ export function refusal(status: number, error: string, outcome = 'not-done'): Ht
 
 /** Passes a call of the page on with the caller's own credentials, once. Never rejects. */
 export async function forward(name: string, call: Call, settings: ConsoleSettings): Promise<HttpResponse> {
-  const service = SERVICES.find((one) => one.name === name);
+  const service = SERVICES.find((candidate) => candidate.name === name);
   if (!service?.routes.test(`${call.method} ${call.path}`)) return refusal(404, 'the console does not use this route');
   if (!/^[\w-]*$/.test(call.tenant ?? '')) return refusal(400, 'a tenant has only letters, digits, _ and -');
   const signal = AbortSignal.timeout(CALL_MS_MAX);
-  const send = (one: Call) =>
-    exchange(new URL(settings[service.setting]), one, signal).catch(({ code, message }: NodeJS.ErrnoException) => {
+  const send = (request: Call) =>
+    exchange(new URL(settings[service.setting]), request, signal).catch(({ code, message }: NodeJS.ErrnoException) => {
       // The page retries after a 502, which would keep the fold-worker busy with a query that never finishes.
-      if (signal.aborted && QUERY_ROUTE.test(one.path)) return refusal(422, SLOW_QUERY);
+      if (signal.aborted && QUERY_ROUTE.test(request.path)) return refusal(422, SLOW_QUERY);
       const reason = signal.aborted ? `no response within ${CALL_MS_MAX / 1000} s` : (code ?? message);
-      const isUndone = one.method === 'GET' || code === 'ECONNREFUSED' || code === 'ENOTFOUND';
+      const isUndone = request.method === 'GET' || code === 'ECONNREFUSED' || code === 'ENOTFOUND';
       const error = `cannot reach ${name} (${reason}): check that it runs at ${service.setting}`;
       return refusal(502, error, isUndone ? 'not-done' : 'unknown');
     });

@@ -170,7 +170,9 @@ export class JetStreamConsumer implements QueueConsumer {
     return () => {
       const { disconnects } = this.#session.link;
       if (checked?.disconnects === disconnects) return checked.result;
-      const [newest] = deliveries.filter((one) => one[DISCONNECTS] < disconnects).sort((a, b) => Number(b.seq - a.seq));
+      const [newest] = deliveries
+        .filter((delivery) => delivery[DISCONNECTS] < disconnects)
+        .sort((a, b) => Number(b.seq - a.seq));
       checked = { disconnects, result: newest && this.#durable.checkStored(serverSeq(newest), storedAtMs(newest)) };
       return checked.result;
     };

@@ -124,7 +124,7 @@ export function outcomeOf(thrown: unknown, sends: number): PublishOutcome {
 
 /** No answer, or one that decides nothing: the request may have been done. To be sent again, under the same id. */
 export function isTransient(thrown: unknown): boolean {
-  if ([NoResponse, ConnectionLost, IdNotSettled].some((one) => thrown instanceof one)) return true;
+  if ([NoResponse, ConnectionLost, IdNotSettled].some((type) => thrown instanceof type)) return true;
   if (!(thrown instanceof NatsError)) return false;
   return thrown.api_error ? isTransientRefusal(thrown.api_error) : NO_RESPONSE_ERRORS.has(thrown.code);
 }

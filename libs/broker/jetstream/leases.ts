@@ -178,13 +178,13 @@ class Sightings {
 
   add(lease: string, nonce: string): void {
     const known = this.#byLease.get(lease) ?? [];
-    if (known.some((one) => one.nonce === nonce)) return;
+    if (known.some((sighting) => sighting.nonce === nonce)) return;
     this.#byLease.set(lease, [...known.slice(1 - STATES_MAX), { nonce, atMs: this.#clock.monotonic() }]);
   }
 
   ageMs(lease: string, nonce: string): number {
     this.add(lease, nonce);
-    const seen = this.#byLease.get(lease)?.find((one) => one.nonce === nonce);
+    const seen = this.#byLease.get(lease)?.find((sighting) => sighting.nonce === nonce);
     return seen ? this.#clock.monotonic() - seen.atMs : 0;
   }
 }

@@ -244,7 +244,7 @@ export class Queues {
         return;
       } catch (thrown) {
         // Somebody else may have created or deleted the stream in the meantime.
-        const raced = [REFUSED.streamExists, REFUSED.streamNotFound].some((one) => one === refusalNumber(thrown));
+        const raced = [REFUSED.streamExists, REFUSED.streamNotFound].some((number) => number === refusalNumber(thrown));
         if (!raced || round === ROUNDS_MAX) throwFault(thrown);
       }
     }
@@ -283,9 +283,9 @@ export class Queues {
 
   async #findings(wanted: readonly WantedStream[]): Promise<string[]> {
     const found: string[] = [];
-    for (const one of wanted) {
-      const info = await this.info(one.name);
-      found.push(...(info ? differences(info.config, one) : [`${one.name}: stream does not exist`]));
+    for (const expected of wanted) {
+      const info = await this.info(expected.name);
+      found.push(...(info ? differences(info.config, expected) : [`${expected.name}: stream does not exist`]));
     }
     return found;
   }
@@ -296,7 +296,9 @@ export class Queues {
     const info = await link
       .request((): Promise<ConsumerInfo | undefined> => manager.consumers.info(stream, durable))
       .catch((thrown: unknown) => {
-        const absent = [REFUSED.consumerNotFound, REFUSED.streamNotFound].some((one) => one === refusalNumber(thrown));
+        const absent = [REFUSED.consumerNotFound, REFUSED.streamNotFound].some(
+          (number) => number === refusalNumber(thrown),
+        );
         return absent ? undefined : throwFault(thrown);
       });
     if (!info) return need === 'optional' ? [] : [`${stream}: durable consumer ${durable} does not exist`];

@@ -87,7 +87,7 @@ async function tryReservation(queues: Queues, need: Need): Promise<void> {
     await queues.create({ ...need.deadLetters, max_bytes: need.bytes });
   } catch (thrown) {
     // These refusals say nothing about the room.
-    if ([REFUSED.streamExists, REFUSED.streamTooLarge].some((one) => one === refusalNumber(thrown))) return;
+    if ([REFUSED.streamExists, REFUSED.streamTooLarge].some((number) => number === refusalNumber(thrown))) return;
     const { code, message, outcome } = faultOf(thrown);
     throw new Fault(code, `${describeBytes(need)}: ${message}`, { outcome, cause: thrown });
   }

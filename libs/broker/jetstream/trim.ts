@@ -93,7 +93,7 @@ export class Trimmer {
     await this.#remove(topic.queueName, 'all');
     const left = await this.#queues.firstMessage(stream, 1n, names.queueSubject(topic));
     if (left === undefined || durables.every(({ delivered }) => delivered.stream_seq < left.seq)) return null;
-    const behind = durables.filter((one) => floorOf(one) < left.seq).map(({ name }) => name);
+    const behind = durables.filter((durable) => floorOf(durable) < left.seq).map(({ name }) => name);
     return `the NATS stream ${stream} keeps events of the table until these consumers catch up: ${behind.join(', ')}`;
   }
 
@@ -205,7 +205,9 @@ export class Trimmer {
     for (const durable of durables) {
       const runs = acked.runsOf(durable.name);
       const to = lowestFloor(durables.filter((other) => other !== durable));
-      for (const run of runs.runs.filter((one) => one.from >= from && one.to <= to && one.storedAtMs < agedMs)) {
+      for (const run of runs.runs.filter(
+        (candidate) => candidate.from >= from && candidate.to <= to && candidate.storedAtMs < agedMs,
+      )) {
         if (removed >= DELETES_MAX) return removed;
         removed += await this.#removeRun(queueName, run);
         runs.drop(run);

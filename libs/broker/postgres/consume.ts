@@ -199,7 +199,7 @@ export class PostgresConsumer implements QueueConsumer {
     const values = [this.#queue.id, given.map(({ first }) => first), given.map(({ last }) => last)];
     const rows = await this.#options.connection.read<Row>({ text: AGAIN, values });
     const found = this.#deliveriesOf(given, rows);
-    const isThere = new Set(found.map((one) => one[AT]!.place));
+    const isThere = new Set(found.map((delivery) => delivery[AT]!.place));
     // What comes after the last row was left out for its size.
     const end = found.at(-1)?.[AT]!.place ?? given.at(-1)!.last;
     const places = given.flatMap((run) => placesIn(run)).filter((at) => at <= end);
@@ -289,8 +289,8 @@ export class PostgresConsumer implements QueueConsumer {
   async #placesOf(deliveries: readonly Placed[]): Promise<bigint[]> {
     this.#checkOwn(deliveries);
     // After a crash or failover that undid a row, its places may be those of other messages.
-    const doubtful = deliveries.flatMap((one) =>
-      one[AT] && one[AT].history !== this.#history.id ? [one[AT].nth] : [],
+    const doubtful = deliveries.flatMap((delivery) =>
+      delivery[AT] && delivery[AT].history !== this.#history.id ? [delivery[AT].nth] : [],
     );
     const values = [this.#queue.id, [...new Set(doubtful)]];
     const rows =

@@ -104,7 +104,9 @@ export class JointPublisher<Id> {
   async #attempt(batch: readonly Group<Id>[]): Promise<readonly Group<Id>[]> {
     const tail = this.#tail;
     const nowUs = await tail.beginAttempt();
-    const fresh = decline(batch, ({ entries }) => entries.some((one) => tail.firstCopyOf(one, nowUs) !== undefined));
+    const fresh = decline(batch, ({ entries }) =>
+      entries.some((entry) => tail.firstCopyOf(entry, nowUs) !== undefined),
+    );
     if (fresh.length === 0) return [];
     const entries = fresh.flatMap((group) => group.entries);
     const appended = await tail.append(entries, this.#prepareWrite(fresh));

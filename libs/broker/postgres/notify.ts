@@ -175,5 +175,5 @@ function piecesOf(text: string): string[] {
 
 /** The same JSON in ASCII, so that a piece has as many bytes as characters. */
 function asciiOf(json: string): string {
-  return json.replace(/[\u0080-\uffff]/g, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  return json.replace(/[\u0080-\uffff]/g, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }

@@ -70,8 +70,8 @@ export class Publisher {
 
   #take(): Waiting[] {
     let bytes = 0n;
-    const end = this.#waiting.findIndex((one, at) => {
-      bytes += one.bytes;
+    const end = this.#waiting.findIndex((publish, at) => {
+      bytes += publish.bytes;
       return at > 0 && (at >= BATCH_MESSAGES_MAX || bytes > BATCH_BYTES_MAX);
     });
     return this.#waiting.splice(0, end < 0 ? this.#waiting.length : end);
@@ -116,16 +116,16 @@ export class Publisher {
   /** Messages that are no repeats, as far as is known, each key once. */
   #freshOf(batch: readonly Waiting[], nowUs: bigint): Waiting[] {
     const keys = new Set<string>();
-    return batch.filter((one) => {
-      const { key } = one.message;
-      return key === null || (this.tail.firstCopyOf(one, nowUs) === undefined && keys.size !== keys.add(key).size);
+    return batch.filter((publish) => {
+      const { key } = publish.message;
+      return key === null || (this.tail.firstCopyOf(publish, nowUs) === undefined && keys.size !== keys.add(key).size);
     });
   }
 
   #resolveRepeats(repeats: readonly Waiting[], nowUs: bigint): readonly Waiting[] {
-    return repeats.filter((one) => {
-      const seq = this.tail.firstCopyOf(one, nowUs);
-      if (seq !== undefined) one.resolve({ kind: 'duplicate', seq });
+    return repeats.filter((publish) => {
+      const seq = this.tail.firstCopyOf(publish, nowUs);
+      if (seq !== undefined) publish.resolve({ kind: 'duplicate', seq });
       return seq === undefined;
     });
   }
@@ -133,7 +133,7 @@ export class Publisher {
 
 function without(batch: readonly Waiting[], resolved: readonly Waiting[]): Waiting[] {
   const isResolved = new Set(resolved);
-  return batch.filter((one) => !isResolved.has(one));
+  return batch.filter((publish) => !isResolved.has(publish));
 }
 
 /**
@@ -141,7 +141,7 @@ function without(batch: readonly Waiting[], resolved: readonly Waiting[]): Waiti
  * without a key are not sent again.
  */
 function withoutKeyless(waiting: readonly Waiting[], { message: detail }: Fault): Waiting[] {
-  for (const one of waiting) one.mayBeStored = true;
+  for (const publish of waiting) publish.mayBeStored = true;
   resolveAll(
     waiting.filter(({ key }) => key === null),
     { kind: 'unavailable', detail },

@@ -73,7 +73,7 @@ type Place = [through: bigint, open: bigint[]];
 /** What some consumer has not settled: all after `through`, and the runs before it. */
 function unsettled(rows: readonly Place[]): { through: bigint; open: DeliveredRun[] } {
   if (rows.length === 0) return { through: 0n, open: [] };
-  const through = rows.map(([one]) => one).reduce((least, one) => (one < least ? one : least));
+  const through = rows.map(([seq]) => seq).reduce((least, seq) => (seq < least ? seq : least));
   const all = rows.map(([, open]) => runsIn(open));
   return { through, open: unionOf(all, through) };
 }

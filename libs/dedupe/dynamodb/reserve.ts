@@ -44,12 +44,12 @@ export async function reserveDistinct(
   const { breaker } = options;
   breaker.assertClosed();
   const sent = await putAll(options, ids, terms);
-  const fault = gravestOf(sent.flatMap((one) => (one.kind === 'failed' ? [one.fault] : [])));
-  const claims = sent.flatMap((one) => (one.kind === 'answered' ? [one.claim] : []));
+  const fault = gravestOf(sent.flatMap((attempt) => (attempt.kind === 'failed' ? [attempt.fault] : [])));
+  const claims = sent.flatMap((attempt) => (attempt.kind === 'answered' ? [attempt.claim] : []));
   if (fault) breaker.failed(fault);
   else if (sent.length > 0) breaker.answered();
   if (claims.length === ids.length) return claims;
-  const mayBeHeld = sent.filter((one) => one.kind === 'failed' || one.claim.status === 'claimed');
+  const mayBeHeld = sent.filter((attempt) => attempt.kind === 'failed' || attempt.claim.status === 'claimed');
   await releaseAll(
     options,
     mayBeHeld.map(({ held }) => held),
@@ -63,12 +63,12 @@ async function putAll(options: ReserveOptions, ids: readonly StoredId[], terms: 
   let isOver = false;
   const put = async (id: StoredId): Promise<Sent | null> => {
     if (isOver || options.breaker.isOpen) return null;
-    const one = await putOne(options, id, terms);
-    isOver ||= one.kind === 'failed';
-    return one;
+    const attempt = await putOne(options, id, terms);
+    isOver ||= attempt.kind === 'failed';
+    return attempt;
   };
   const all = await Promise.all(ids.map((id) => options.putSlots.run(() => put(id))));
-  return all.filter((one) => one !== null);
+  return all.filter((attempt) => attempt !== null);
 }
 
 /**

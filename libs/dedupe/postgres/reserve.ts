@@ -94,12 +94,12 @@ class Reserve {
     const open = new Set(requested);
     const freed = new Map<bigint | null, Freed>();
     for (const [nth, status, holder, event, fingerprint] of rows) {
-      const one = requested[nth - 1]!;
-      if (status === 'free') addFreed(freed, one, holder, event);
+      const requestedId = requested[nth - 1]!;
+      if (status === 'free') addFreed(freed, requestedId, holder, event);
       else {
-        open.delete(one);
+        open.delete(requestedId);
         this.#setResult(
-          one,
+          requestedId,
           status === 'overlong' ? 'in_flight' : status,
           `${claim}.${taken}`,
           event,
@@ -107,7 +107,7 @@ class Reserve {
         );
       }
     }
-    for (const group of freed.values()) for (const one of await this.#takeOver(group)) open.delete(one);
+    for (const group of freed.values()) for (const requestedId of await this.#takeOver(group)) open.delete(requestedId);
     return [...open];
   }
 
@@ -128,9 +128,9 @@ class Reserve {
     const { takeOver } = this.#options.statements();
     const { claim, rows } = await this.#take<[nth: number, occurrence: bigint]>({ text: takeOver }, requested, more);
     return rows.map(([nth, event]) => {
-      const one = requested[nth - 1]!;
-      this.#setResult(one, 'claimed', `${claim}.${rows.length}`, event);
-      return one;
+      const requestedId = requested[nth - 1]!;
+      this.#setResult(requestedId, 'claimed', `${claim}.${rows.length}`, event);
+      return requestedId;
     });
   }
 

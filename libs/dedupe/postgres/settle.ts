@@ -127,10 +127,10 @@ const keysOf = (ids: readonly StoredId[]): Buffer => uuidArray(inOrder(ids).map(
 /** Returns the groups in the order of their claims. */
 function groupsOf(claims: readonly ClaimedKey[]): Group[] {
   const byToken = new Map<string, Map<string, ClaimedKey>>();
-  for (const one of claims) {
-    const group = `${one.token}.${one.occurrence}`;
+  for (const claim of claims) {
+    const group = `${claim.token}.${claim.occurrence}`;
     const ids = byToken.get(group) ?? new Map<string, ClaimedKey>();
-    byToken.set(group, ids.set(storedKeyOf(one.key), one));
+    byToken.set(group, ids.set(storedKeyOf(claim.key), claim));
   }
   const groups = [...byToken].map(([token, ids]): Group => {
     const [claim = '0', taken] = token.split('.');

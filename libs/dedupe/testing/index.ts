@@ -21,5 +21,5 @@ export const dedupeConformance: readonly DedupeCase[] = [
 ];
 
 export function casesFor(manifest: DedupeManifest): readonly DedupeCase[] {
-  return dedupeConformance.filter((one) => one.needs === undefined || manifest[one.needs]);
+  return dedupeConformance.filter((testCase) => testCase.needs === undefined || manifest[testCase.needs]);
 }

@@ -171,9 +171,9 @@ export class CensusReader {
       const seen = streamsOf(page.Items ?? []);
       const last = page.LastEvaluatedKey === undefined ? undefined : seen.at(-1);
       const heads: FeedChange[] = [];
-      for (const one of seen) {
-        const head = await this.#head(one, one === last, signal);
-        if (head > 0n) heads.push({ stream: one.stream, head });
+      for (const entry of seen) {
+        const head = await this.#head(entry, entry === last, signal);
+        if (head > 0n) heads.push({ stream: entry.stream, head });
       }
       this.#attempt = 0;
       this.#named += heads.length;

@@ -264,7 +264,7 @@ export class ChangePages {
   ): Promise<readonly MissingWrites[] | null> {
     const { stream } = topic;
     const inTopic = ({ documents, deletedLamport = 0n }: OpWrites) => ({
-      ids: documents.filter((one) => isIn(topic, one)).map(({ id }) => id),
+      ids: documents.filter((document) => isIn(topic, document)).map(({ id }) => id),
       deletedLamport,
     });
     const writes = await this.writes.between(stream, since.through, end.through, mark?.revisions ?? new Map());
@@ -325,7 +325,7 @@ function changesPage(
 ): ChangePage {
   const documents = [...texts.values()].filter((text) => text !== null);
   const removed = [...texts].filter(([, text]) => text === null).map(([id]) => id);
-  const deletedLamport = writes.reduce((max, { deletedLamport: one }) => (one > max ? one : max), 0n);
+  const deletedLamport = writes.reduce((max, { deletedLamport: lamport }) => (lamport > max ? lamport : max), 0n);
   return { isReset: false, documents, removed, next, deletedLamport };
 }
 

@@ -100,7 +100,9 @@ export class Writes {
     for (let from = after; from < through;) {
       const seen = await this.#opStore.readAhead(stream, from, PAGE_OPS_MAX, PAGE_BYTES_MAX);
       const passed = seen.filter(({ seq }) => seq <= through);
-      writes.push(...passed.map((one) => this.#writesOf(one, totals)).filter(({ documents }) => documents.length > 0));
+      writes.push(
+        ...passed.map((seenOp) => this.#writesOf(seenOp, totals)).filter(({ documents }) => documents.length > 0),
+      );
       // The next position will name this op.
       const last = passed.at(-1);
       if (last?.seq === through) this.#digests.note(stream, last);

@@ -107,7 +107,7 @@ export class FoldOperator {
 
   /** The lag of a stream and its partitions, also before they have marks, and the seqs that it skipped at restores. */
   async lag(stream: string): Promise<StreamLag> {
-    const all = await Promise.all((await this.#streamsOf(stream)).map((one) => this.#lag(one)));
+    const all = await Promise.all((await this.#streamsOf(stream)).map((partition) => this.#lag(partition)));
     return { lagOps: all.reduce((sum, { lagOps }) => sum + lagOps, 0n), jumps: all[0]!.jumps };
   }
 
@@ -220,7 +220,7 @@ export class FoldOperator {
       if (!(await canRebuild(this.#options.opStore, stream, mark))) return this.#rebuild(stream);
     if ((await this.#buildsOf(name)).some(({ build }) => lackingOpsOf(build) > 0)) await this.#abandon(name);
     const starts = marks.map(({ stream }) => this.#rebuild(stream));
-    const failures = (await Promise.allSettled(starts)).filter((one) => one.status === 'rejected');
+    const failures = (await Promise.allSettled(starts)).filter((start) => start.status === 'rejected');
     if (failures.length === 0 || failures.length === starts.length) return starts[0]!;
     const { code, message } = asFault(failures[0]!.reason);
     const begun = `a rebuild began in ${starts.length - failures.length} of the table's ${starts.length} streams`;

@@ -30,7 +30,8 @@ export async function summarise({ page, opStore, clock }: Sources, after: string
     const floor = await opStore.floor(stream);
     if (head > floor) rejects.push({ stream, head, floor });
   }
-  const sum = (of: (one: FoldedStream) => bigint | number) => all.reduce((total, one) => total + BigInt(of(one)), 0n);
+  const sum = (of: (stream: FoldedStream) => bigint | number) =>
+    all.reduce((total, stream) => total + BigInt(of(stream)), 0n);
   return {
     streams: all.length,
     heads: sum(({ head }) => head),

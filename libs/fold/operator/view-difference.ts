@@ -40,7 +40,7 @@ export function unmatched(document: Document | undefined, other: Document | unde
 export function haveSameSources(some: readonly Unmatched[], others: readonly Unmatched[]): boolean {
   const sourceOf = ({ field, member, seq }: Unmatched) => JSON.stringify([field, member, String(seq)]);
   const sources = new Set(some.map(sourceOf));
-  return some.length > 0 && some.length === others.length && others.every((one) => sources.has(sourceOf(one)));
+  return some.length > 0 && some.length === others.length && others.every((entry) => sources.has(sourceOf(entry)));
 }
 
 function isSame({ value, version }: Member, other: Member): boolean {

@@ -231,7 +231,7 @@ export class HoleProjector {
   async #burned(stream: string, { watermark }: StoredMark, read: readonly SeqRange[]): Promise<SeqRange[]> {
     const burned: SeqRange[] = [];
     const starts = read.flatMap(({ from, to }) => {
-      const hole = watermark.holes.find((one) => one.to >= from && one.from <= to);
+      const hole = watermark.holes.find((candidate) => candidate.to >= from && candidate.from <= to);
       return hole ? [hole.from] : from > topOf(watermark) && watermark.ahead.length === 0 ? [from] : [];
     });
     for (const from of new Set(starts)) {

@@ -95,7 +95,7 @@ export class OpProjector {
     unfoldable.push(...(await this.#apply(stream, epoch, reductions)).filter(({ seen }) => !refused.has(seen)));
     for (let at = 0; at < unfoldable.length; at += PARKS_AT_ONCE) {
       const some = unfoldable.slice(at, at + PARKS_AT_ONCE);
-      await Promise.all(some.map((one) => this.#park(stream, epoch, one, attempts)));
+      await Promise.all(some.map((entry) => this.#park(stream, epoch, entry, attempts)));
     }
     const parked = new Set(unfoldable.map(({ seen }) => seen.seq));
     const notFolded = uncovered.filter(({ seq }) => !parked.has(seq)).length;
@@ -113,7 +113,7 @@ export class OpProjector {
    * refused op may be in the view.
    */
   async #apply(stream: string, epoch: number, reductions: readonly Reduction[]): Promise<Unfoldable[]> {
-    const changes = reductions.flatMap((one) => one.changes);
+    const changes = reductions.flatMap((reduction) => reduction.changes);
     if (changes.length === 0) return [];
     try {
       await this.#views.apply(stream, epoch, changes);
@@ -139,7 +139,7 @@ export class OpProjector {
     const others: Reduction[] = [];
     const notApplied = new Set(left);
     for (const { seen, changes } of reductions) {
-      const fault = changes.map((change) => refused.get(change)).find((one) => one !== undefined);
+      const fault = changes.map((change) => refused.get(change)).find((found) => found !== undefined);
       if (fault) unfoldable.push({ seen, reason: fault.message });
       else others.push({ seen, changes: changes.filter((change) => notApplied.has(change)) });
     }

@@ -192,8 +192,8 @@ export async function waitForOp(
   const endsAtMs = clock.monotonic() + waitMs;
   for (let beyond = 0n, searches = 1; ; searches++) {
     const streams = (await streamsOf?.()) ?? [stream];
-    const seqs = await Promise.all(streams.map((one) => opStore.seqOf(one, opId)));
-    const seq = seqs.find((one) => one !== null) ?? null;
+    const seqs = await Promise.all(streams.map((partition) => opStore.seqOf(partition, opId)));
+    const seq = seqs.find((found) => found !== null) ?? null;
     const leftMs = Math.max(0, endsAtMs - clock.monotonic());
     if (seq !== null) return { seq, ...(await waitFor(streams[seqs.indexOf(seq)]!, seq, leftMs, signal)) };
     const pauseMs = streams.length === 1 ? SEARCH_MS : Math.min(SEARCH_MS, QUICK_POLL_MS * 2 ** searches);

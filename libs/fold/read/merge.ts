@@ -155,21 +155,25 @@ export function refusedForTable([table, ...partitions]: readonly string[], why: 
 /** Seqs stay those of the old stream. `revisions` has the lowest of each, and `build` the progress of all streams. */
 export function mergeWatermarks(all: readonly Watermark[]): Watermark {
   const folded = all.map(({ revisions }) => revisions).filter((revisions) => Object.keys(revisions).length > 0);
-  const names = Object.keys(folded[0] ?? {}).filter((name) => folded.every((one) => Object.hasOwn(one, name)));
+  const names = Object.keys(folded[0] ?? {}).filter((name) =>
+    folded.every((revisions) => Object.hasOwn(revisions, name)),
+  );
   const notFolded = new Map<string, number>();
   for (const [domain, ops] of all.flatMap(({ not_folded = {} }) => Object.entries(not_folded)))
     notFolded.set(domain, (notFolded.get(domain) ?? 0) + ops);
-  const build = all.find((one) => one.build !== null)?.build ?? null;
-  const voids = all.find((one) => one.void !== undefined)?.void;
-  const lacking = all.reduce((sum, one) => sum + (one.build?.lacking_ops ?? 0), 0);
+  const build = all.find((watermark) => watermark.build !== null)?.build ?? null;
+  const voids = all.find((watermark) => watermark.void !== undefined)?.void;
+  const lacking = all.reduce((sum, watermark) => sum + (watermark.build?.lacking_ops ?? 0), 0);
   return {
     ...all[0]!,
     ...(notFolded.size > 0 && { not_folded: Object.fromEntries(notFolded) }),
-    revisions: Object.fromEntries(names.map((name) => [name, Math.min(...folded.map((one) => one[name]!))])),
+    revisions: Object.fromEntries(
+      names.map((name) => [name, Math.min(...folded.map((revisions) => revisions[name]!))]),
+    ),
     ...(voids && { void: voids }),
     build: build && {
       ...build,
-      folded_through: all.reduce((sum, one) => sum + (one.build ?? one).folded_through, 0n),
+      folded_through: all.reduce((sum, watermark) => sum + (watermark.build ?? watermark).folded_through, 0n),
       ...(lacking > 0 && { lacking_ops: lacking }),
     },
     partitions: all.slice(1).map(({ folded_through }) => folded_through),

@@ -68,7 +68,7 @@ function absentMembers({ by, measures }: Total, sum: Figures, values: readonly S
     ...by.filter((_, at) => values[at]!.size === 1 && values[at]!.has(null)),
     ...measures.filter((_, place) => sum.results[place] === null),
   ];
-  return [...new Set(absent.flatMap(({ field }) => field?.text ?? []))].filter((one) => !sum.unreadable?.has(one));
+  return [...new Set(absent.flatMap(({ field }) => field?.text ?? []))].filter((name) => !sum.unreadable?.has(name));
 }
 
 /** The messages that fit into a header: a few for each cause. */

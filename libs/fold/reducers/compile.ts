@@ -22,7 +22,7 @@ export function compileDeclaration(declaration: unknown, file: string): LoadedRe
   const { version, domains } = new Spot(declaration, file).members(['version', 'domains']);
   if (version.value !== 1) version.fail('expected 1, the version of this format');
   const compiled = domains.entries().map(([domain, spot]) => compileDomain(domain, spot));
-  const kinds = compiled.flatMap((one) => one.kinds.map((kind) => ({ ...kind, domain: one.reducer.domain })));
+  const kinds = compiled.flatMap((entry) => entry.kinds.map((kind) => ({ ...kind, domain: entry.reducer.domain })));
   for (const { kind, spot, domain } of kinds) {
     const clash = kinds.find((other) => other.domain !== domain && overlap(kind, other.kind));
     if (clash) spot.fail(`domain ${clash.domain} declares documents of this kind too`);
@@ -113,9 +113,13 @@ function compileRule(spot: Spot, documents: Documents): Rule {
   const conditions = when.entries().map(([name, texts]) => ({ name, texts, allowed: new Set(textsOf(texts)) }));
   const scope = new Scope(new Map(conditions.map(({ name, allowed }) => [name, [...allowed]])));
   // Conditions on the op itself are checked before anything is read, so that other ops are not refused.
-  const before = conditions.filter(({ name }) => isOpField(name)).map((one) => compileCondition(one, scope));
+  const before = conditions
+    .filter(({ name }) => isOpField(name))
+    .map((condition) => compileCondition(condition, scope));
   const reads = (read?.entries() ?? []).map(([name, reading]) => compileReading(name, reading, scope));
-  const after = conditions.filter(({ name }) => !isOpField(name)).map((one) => compileCondition(one, scope));
+  const after = conditions
+    .filter(({ name }) => !isOpField(name))
+    .map((condition) => compileCondition(condition, scope));
   const effects = writes.filledItems().map((write) => compileWrite(write, scope, documents));
   return {
     spot,

@@ -89,7 +89,7 @@ function checked(reduced: Reduced): Reduced {
     case 'folded': {
       if (!Array.isArray(reduced.changes))
         return { kind: 'refused', reason: 'the reducer returned no array of changes' };
-      const problem = reduced.changes.map(changeProblem).find((one) => one !== null);
+      const problem = reduced.changes.map(changeProblem).find((found) => found !== null);
       if (problem !== undefined) return { kind: 'refused', reason: `the reducer returned ${problem}` };
       return writesTwice(reduced.changes) ? { kind: 'refused', reason: WRITTEN_TWICE } : reduced;
     }

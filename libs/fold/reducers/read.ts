@@ -70,10 +70,10 @@ function list(variable: Variable, options: Spot, scope: Scope): Read {
   const slot = scope.redefine(variable.name, 'list');
   return (frame) => {
     const given = (variable.get(frame) as string | null) ?? '';
-    const items = [...new Set(given.split(separator))].filter((one) => one !== '');
+    const items = [...new Set(given.split(separator))].filter((item) => item !== '');
     frame.parts[slot] = items;
     if (items.length > countMax) return `${variable.name} has more than ${countMax} items`;
-    const isLong = items.some((one) => Buffer.byteLength(one) > bytesMax);
+    const isLong = items.some((item) => Buffer.byteLength(item) > bytesMax);
     return isLong ? `${variable.name} has an item of more than ${bytesMax} bytes` : null;
   };
 }

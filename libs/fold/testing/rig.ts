@@ -38,10 +38,10 @@ export class HoldingOpStore extends MemoryOpStore {
     const page = await super.read(stream, after, limit, bytesMax);
     let next = after;
     const ops = [];
-    for (const one of page.ops) {
-      if (!this.#isShown(stream, one.seq) || (this.holdsHoles && one.seq !== next + 1n)) break;
-      ops.push(one);
-      next = one.seq;
+    for (const sequencedOp of page.ops) {
+      if (!this.#isShown(stream, sequencedOp.seq) || (this.holdsHoles && sequencedOp.seq !== next + 1n)) break;
+      ops.push(sequencedOp);
+      next = sequencedOp.seq;
     }
     return { ops, next };
   }

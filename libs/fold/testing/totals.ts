@@ -15,7 +15,7 @@ export function aTotal(name: string, { by = [], sum = [], min = [], max = [], wh
   return {
     name,
     where: where ?? null,
-    by: by.map((one) => (typeof one === 'string' ? { kind: 'member', field: field(one) } : one)),
+    by: by.map((grouping) => (typeof grouping === 'string' ? { kind: 'member', field: field(grouping) } : grouping)),
     sum: sum.map(field),
     min: min.map(field),
     max: max.map(field),

@@ -57,7 +57,7 @@ export const unreadOpsOf = (build: StoredMark | null): number => build?.notes?.c
 /** Returns null unless one of the builds is held back. */
 export function heldBackText(table: string, builds: readonly (StoredMark | null)[]): string | null {
   const ops = builds.reduce((sum, build) => sum + unreadOpsOf(build), 0);
-  const lastCopy = builds.map((build) => build?.notes?.caughtUp?.lastCopy).find((one) => one && one.ops > 0);
+  const lastCopy = builds.map((build) => build?.notes?.caughtUp?.lastCopy).find((copy) => copy && copy.ops > 0);
   if (lastCopy !== undefined) {
     const unread = ops > 0 ? `, and it cannot read ${ops} of the ops` : '';
     return (

@@ -34,7 +34,7 @@ export function unquoted(value: string): string {
 
 /** Returns the name that a header of the format has in this request. The signature's header decides the spelling. */
 export function nameIn(headers: Headers, format: SignedFormat, name: string): string {
-  const has = (one: string): boolean => headers[one.toLowerCase()] !== undefined;
+  const has = (headerName: string): boolean => headers[headerName.toLowerCase()] !== undefined;
   const { header } = SCHEMES[format];
   return !has(header) && has(otherSpelling(header)) ? otherSpelling(name) : name;
 }

@@ -91,7 +91,7 @@ function readDigests({ header, label, encoding, separator }: Scheme, entries: re
 function readTime({ header, time }: Scheme, entries: readonly string[], read: (name: string) => string): string | null {
   if (time === undefined) return null;
   if ('header' in time) return requireSeconds(read(time.header), `${time.header} is not a number of seconds`);
-  const entry = entries.find((one) => one.startsWith(time.label)) ?? '';
+  const entry = entries.find((candidate) => candidate.startsWith(time.label)) ?? '';
   return requireSeconds(entry.slice(time.label.length), `${header} has no ${time.label}<seconds>`);
 }
 

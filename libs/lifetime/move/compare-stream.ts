@@ -92,10 +92,10 @@ async function opDifference(
     target.opStore.readAhead(stream, after, ops.length, 2 * PAGE_BYTES),
     seqsIn(target, stream, ops),
   ]);
-  for (const [at, one] of ops.entries()) {
-    if (!isSameOp(one, copies[at])) return `the op at seq ${one.seq} is missing or differs`;
-    if (places.get(one.op.opId)?.join() !== String(one.seq))
-      return `the id of the op at seq ${one.seq} does not resolve to it`;
+  for (const [at, sequencedOp] of ops.entries()) {
+    if (!isSameOp(sequencedOp, copies[at])) return `the op at seq ${sequencedOp.seq} is missing or differs`;
+    if (places.get(sequencedOp.op.opId)?.join() !== String(sequencedOp.seq))
+      return `the id of the op at seq ${sequencedOp.seq} does not resolve to it`;
   }
   return null;
 }

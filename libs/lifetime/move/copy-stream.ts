@@ -109,7 +109,7 @@ async function assertFit({ target }: CopyOptions, stream: string, ops: readonly 
   // Only DynamoDB can hold an id twice, if an older writer stored it without a claim.
   const known = new Map(await seqsIn(target, stream, ops));
   for (const { seq, op } of ops) {
-    const other = known.get(op.opId)?.find((one) => one !== seq);
+    const other = known.get(op.opId)?.find((knownSeq) => knownSeq !== seq);
     if (other !== undefined)
       throw new Fault('invalid', `the ops at seq ${other} and ${seq} have the same id, ${JSON.stringify(op.opId)}`);
     known.set(op.opId, [seq]);
@@ -152,6 +152,7 @@ async function fittedSegment(options: CopyOptions, stream: string, segment: Segm
   if (digest !== null || prints !== undefined)
     return { ...plain, ...(burned && { burned }), ...(prints && { prints }) };
   const draft = new SegmentDraft(after, prev);
-  for await (const ops of pagesOf(options, stream, after, last)) for (const one of ops) draft.add(one.seq, lineOf(one));
+  for await (const ops of pagesOf(options, stream, after, last))
+    for (const sequencedOp of ops) draft.add(sequencedOp.seq, lineOf(sequencedOp));
   return { ...plain, burned: draft.burned, prints: draft.lines().map(printOf) };
 }

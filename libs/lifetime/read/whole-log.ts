@@ -144,10 +144,10 @@ class Pages {
         at < state.floor
           ? this.#segment(stream, at).then((text) => text.ops(at))
           : this.#following([stream, at, limit - ops.length, bytesMax - bytes]);
-      for (const one of await (sources === 0 ? reading : reading.catch(() => []))) {
-        bytes += opTextBytes(one.op);
+      for (const sequencedOp of await (sources === 0 ? reading : reading.catch(() => []))) {
+        bytes += opTextBytes(sequencedOp.op);
         if (bytes > bytesMax && ops.length > 0) return ops;
-        ops.push(one);
+        ops.push(sequencedOp);
         if (ops.length >= limit) return ops;
       }
       if (at >= state.floor || ops.at(-1)?.seq === at) break;

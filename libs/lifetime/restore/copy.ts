@@ -110,7 +110,7 @@ export async function repeatErasure(options: LifetimeOptions, log: LogLifetime, 
   const { database, lifetime } = options;
   const { stream, through, atMs } = erasure;
   // The ops that this log inherited from the erased one end at this base.
-  const base = highest(log.unrecovered!, log.bases.find((one) => one > erasure.base) ?? 0n);
+  const base = highest(log.unrecovered!, log.bases.find((candidate) => candidate > erasure.base) ?? 0n);
   const last = await lastBefore(lifetime, stream, base);
   const state = await lifetime.stream(stream);
   const end = highest(last, lowest(through, base));

@@ -94,7 +94,7 @@ function withoutUncutAbsent({ life: state, segments, absent }: ListedFiles) {
 /** Returns the seqs of these segments up to the floor. Adjacent segments become one range. */
 function cutRanges(segments: readonly Segment[], floor: bigint): Gap[] {
   const ranges: Gap[] = [];
-  for (const { after, last } of segments.filter((one) => one.after < floor)) {
+  for (const { after, last } of segments.filter((segment) => segment.after < floor)) {
     const from = ranges.at(-1)?.[1] === after ? ranges.pop()![0] : after + 1n;
     ranges.push([from, lowest(last, floor)]);
   }

@@ -206,7 +206,7 @@ class Recovery {
       assertWhole(folder, names, highest(from, await lastBefore(lifetime, stream, base)));
     const whole = await this.#wholeThrough(stream, state);
     let forgotten: ReadonlySet<string> | undefined;
-    for (const name of names.filter((one) => one > afterFile && rangeOf(one)!.last > from)) {
+    for (const name of names.filter((candidate) => candidate > afterFile && rangeOf(candidate)!.last > from)) {
       const { after, last } = rangeOf(name)!;
       const listed = last <= whole && (await lifetime.segmentAbove(stream, after));
       if (!listed || fileOf(stream, listed) !== `${folder}/${name}`) {

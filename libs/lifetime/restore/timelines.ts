@@ -104,7 +104,7 @@ export class Timelines {
   async headBeforeRestore(stream: string, sinceMs: number): Promise<bigint | null> {
     const { lifetime } = this.#options;
     const log = await lifetime.log();
-    const base = log?.bases.find((one) => one > (log.webhooksBase ?? 0n) && one / 1000n >= sinceMs);
+    const base = log?.bases.find((candidate) => candidate > (log.webhooksBase ?? 0n) && candidate / 1000n >= sinceMs);
     if (base === undefined) return null;
     const gone = goneThrough(await lifetime.stream(stream));
     return highest(await lastBefore(lifetime, stream, base), gone);
@@ -123,7 +123,7 @@ export class Timelines {
    */
   async lostAfter(stream: string, cursor: bigint): Promise<bigint | null> {
     const { lifetime, database } = this.#options;
-    const base = this.#bases.find((one) => one >= cursor);
+    const base = this.#bases.find((candidate) => candidate >= cursor);
     if (base === undefined || base === cursor || cursor <= 0n) return null;
     const end = await lastBefore(lifetime, stream, base);
     const [hole] = await this.holes(stream, end);

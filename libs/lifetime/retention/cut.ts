@@ -190,9 +190,9 @@ export class StreamCut {
         const holders = await this.#holdersOf(this.#stream, state);
         const table = await new Layouts(this.#options.database).tableOfPartition(this.#stream);
         // Whoever reads the table, and has not begun this partition, needs all of it (PAR-7).
-        for (const one of table === null ? [] : await this.#holdersOf(table, await lifetime.stream(table)))
-          if (!holders.some(({ kind, name }) => kind === one.kind && name === one.name))
-            holders.push({ ...one, through: 0n });
+        for (const holder of table === null ? [] : await this.#holdersOf(table, await lifetime.stream(table)))
+          if (!holders.some(({ kind, name }) => kind === holder.kind && name === holder.name))
+            holders.push({ ...holder, through: 0n });
         // Holders are read only when the oldest segment is due, so it is known here.
         const by = holderOf(oldest!, holders);
         this.held = by ? { by, sinceMs: state.heldSinceMs ?? clock.now() } : null;

@@ -21,7 +21,7 @@ export interface RuledStream extends StreamHead {
 /** Notes the heads, and returns the streams that need a StreamCut. It changes no op and no segment. */
 export async function withoutIdle(options: CutOptions, page: readonly RuledStream[]): Promise<RuledStream[]> {
   const nowMs = options.clock.now();
-  const ruled = new Map(page.map((one) => [one.stream, one]));
+  const ruled = new Map(page.map((entry) => [entry.stream, entry]));
   const states = await readLifetimes(options, [...ruled.keys()]);
   await changeEach(options, states, (state, stream) => headNote(state, ruled.get(stream)!, nowMs));
 
@@ -42,7 +42,7 @@ export async function withoutIdle(options: CutOptions, page: readonly RuledStrea
   const ranges = ends.map(({ stream, head }) => ({ stream, after: states.get(stream)!.listed, through: head - 1n }));
   const steps = new Map<string, CutStep>();
   for await (const { stream, after, ops } of shortRanges(options, ranges)) {
-    if (!ops.every((one) => one.op !== null)) continue;
+    if (!ops.every((seenOp) => seenOp.op !== null)) continue;
     const draft = new SegmentDraft(after, states.get(stream)!.chain);
     for (const op of ops) draft.add(op.seq, lineOf(op));
     const before = readings.get(stream);

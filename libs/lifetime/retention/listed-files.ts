@@ -44,7 +44,7 @@ async function absentOf(archive: Archive, stream: string, segments: readonly Seg
   if (segments.length === 0) return [];
   const folder = folderOf(stream);
   const files = new Set((await archive.files(folder)).map((name) => `${folder}/${name}`));
-  return segments.filter((one) => one.digest !== null && !files.has(fileOf(stream, one)));
+  return segments.filter((segment) => segment.digest !== null && !files.has(fileOf(stream, segment)));
 }
 
 export async function listedFiles(

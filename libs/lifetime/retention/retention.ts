@@ -158,9 +158,9 @@ export class Retention {
    */
   async #busyOf({ ruleOf }: Run, page: readonly StreamHead[]): Promise<readonly RuledStream[]> {
     const ruled: RuledStream[] = [];
-    for (const one of page) {
-      const rule = await ruleOf(one.stream);
-      if (rule !== undefined) ruled.push({ ...one, rule });
+    for (const entry of page) {
+      const rule = await ruleOf(entry.stream);
+      if (rule !== undefined) ruled.push({ ...entry, rule });
     }
     return withoutIdle(this.#options, ruled).catch((thrown: unknown) => {
       const reason = asFault(thrown).message;

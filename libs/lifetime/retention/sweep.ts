@@ -50,19 +50,26 @@ export class CutSweep {
     await lifetime.remove(this.#stream, state, ops);
   }
 
-  async #wasCut({ ruleDeletedThrough }: StreamLifetime, segment: Segment | null, one: SequencedOp): Promise<boolean> {
+  async #wasCut(
+    { ruleDeletedThrough }: StreamLifetime,
+    segment: Segment | null,
+    sequencedOp: SequencedOp,
+  ): Promise<boolean> {
     // The row of a deleted segment is removed after its ops, so only a restore brings such ops back.
-    if (one.seq <= lowest(ruleDeletedThrough, segment?.after ?? ruleDeletedThrough))
-      return (await enabledLog(this.#options.lifetime)).bases.some((base) => one.seq <= base);
-    if (segment === null || one.seq <= segment.after) {
+    if (sequencedOp.seq <= lowest(ruleDeletedThrough, segment?.after ?? ruleDeletedThrough))
+      return (await enabledLog(this.#options.lifetime)).bases.some((base) => sequencedOp.seq <= base);
+    if (segment === null || sequencedOp.seq <= segment.after) {
       const now = await this.#options.lifetime.stream(this.#stream);
-      if (one.seq <= highest(now.erasedThrough, now.ruleDeletedThrough)) return false;
-      throw new Fault('unavailable', `stream ${JSON.stringify(this.#stream)} lists no segment for seq ${one.seq}`);
+      if (sequencedOp.seq <= highest(now.erasedThrough, now.ruleDeletedThrough)) return false;
+      throw new Fault(
+        'unavailable',
+        `stream ${JSON.stringify(this.#stream)} lists no segment for seq ${sequencedOp.seq}`,
+      );
     }
-    if (segment.digest === null) return segment.prints?.includes(printOf(lineOf(one))) ?? false;
+    if (segment.digest === null) return segment.prints?.includes(printOf(lineOf(sequencedOp))) ?? false;
     if (this.#file?.digest !== segment.digest)
       this.#file = { digest: segment.digest, text: await readSegment(this.#options.archive, this.#stream, segment) };
-    return this.#file.text.lines(one.seq - 1n).next().value === lineOf(one);
+    return this.#file.text.lines(sequencedOp.seq - 1n).next().value === lineOf(sequencedOp);
   }
 
   async #appendAgain({ seq, op }: SequencedOp): Promise<void> {
@@ -75,8 +82,8 @@ export class CutSweep {
     // writes that claim again, hence the loop.
     const outcome = await untilSaved(async () => {
       await lifetime.release(stream, { seq, op });
-      const [one] = await database.append(stream, [op]);
-      return one?.seq !== seq && one;
+      const [appended] = await database.append(stream, [op]);
+      return appended?.seq !== seq && appended;
     });
     const fields = { stream, op: op.opId, from: String(seq), to: String(outcome?.seq) };
     log.warn(fields, 'an op was stored below the floor, and is moved to the end');

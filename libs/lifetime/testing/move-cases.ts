@@ -21,7 +21,7 @@ const STREAMS = ['plain', 'archived', 'deleted', 'forgotten', 'erased', 'refille
 async function fill(rig: MoveRig): Promise<void> {
   const { from } = rig;
   await from.retain({ streams: ['none'] });
-  for (const stream of STREAMS.filter((one) => one !== 'prefixes')) await from.push(10, 'op', stream);
+  for (const stream of STREAMS.filter((name) => name !== 'prefixes')) await from.push(10, 'op', stream);
   for (const stream of ['archived', 'forgotten', 'refilled']) await from.cut(stream, { ops: 1 });
   await from.cut('deleted', { ops: 5, then: 'delete' });
   await changeStream(from.parts.lifetime, 'forgotten', () => ({ idsForgottenThrough: 4n }));

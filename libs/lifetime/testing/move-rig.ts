@@ -101,7 +101,8 @@ export function beforeWrites(end: End, before: (write: string) => unknown): End 
     new Proxy(store, {
       get(_, name: string) {
         const call = (Reflect.get(store, name) as (...given: unknown[]) => unknown).bind(store);
-        if (name === 'filler') return (mark: unknown) => watched(call(mark) as object, (one) => one !== 'assertHolds');
+        if (name === 'filler')
+          return (mark: unknown) => watched(call(mark) as object, (method) => method !== 'assertHolds');
         if (!isWrite(name)) return call;
         return async (...given: unknown[]) => {
           await before(name === 'saveMark' ? (given[0] as MoveMark).state : name);

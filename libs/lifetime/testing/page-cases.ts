@@ -29,10 +29,10 @@ export const pageCases: readonly LifetimeCase[] = [
       for (const stream of streams.slice(0, 3)) await rig.push(10, 'op', stream);
       await rig.retain({ ops: 1 });
       await rig.log.erase('erased');
-      expect(await lifetime.streams(streams)).toEqual(await Promise.all(streams.map((one) => lifetime.stream(one))));
+      expect(await lifetime.streams(streams)).toEqual(await Promise.all(streams.map((name) => lifetime.stream(name))));
       const places = [0n, 4n, 8n].map((after) => ({ stream: 's', after }));
       const segments = await lifetime.segmentsAbove([...places, { stream: 'unknown', after: 0n }]);
-      expect(segments.map((one) => one?.last)).toEqual([4n, 8n, undefined, undefined]);
+      expect(segments.map((segment) => segment?.last)).toEqual([4n, 8n, undefined, undefined]);
     },
   },
 ];
@@ -124,7 +124,7 @@ export const sqlPageCases: readonly LifetimeCase[] = [
       const cut = ['archived', 'deleted', 'lost-file', 'lost-id', 'lost-segment', 'stray'];
       for (const stream of cut) await rig.push(10, 'op', stream);
       for (const rule of [
-        { streams: cut.filter((one) => one !== 'deleted') },
+        { streams: cut.filter((name) => name !== 'deleted') },
         { streams: ['deleted'], then: 'delete' },
       ])
         for (let runs = 0; runs < 2; runs++) await rig.retain({ ...rule, age: '1s' });

@@ -124,7 +124,7 @@ const recoverCases: readonly LifetimeCase[] = [
       const copy = await rig.place.copy();
       await rig.push(13);
       await rig.retain({});
-      const [name, file] = [...rig.archive.stored].filter(([one]) => one.endsWith('.gz'))[1]!;
+      const [name, file] = [...rig.archive.stored].filter(([key]) => key.endsWith('.gz'))[1]!;
       rig.archive.stored.delete(name);
       const restored = await restore(rig, copy);
       await expect(recoverAll(restored)).rejects.toThrow('no file for seqs 5 to 8');
@@ -318,11 +318,17 @@ export const restoreCases: readonly LifetimeCase[] = [
       await rig.retain(ARCHIVE);
       const before = new Map(rig.archive.stored);
       const [copy, other] = [await restore(rig, await rig.place.copy()), await restore(rig, await rig.place.empty())];
-      for (const [text, one] of Object.entries({ 'tidemark log recover': copy, 'its own TIDEMARK_ARCHIVE': other })) {
-        await one.push(20);
-        expect(await one.retain(ARCHIVE)).toMatchObject({ isOwner: false, problems: [expect.stringContaining(text)] });
-        await expect(one.log.erase('s')).rejects.toMatchObject({ code: 'conflict', outcome: 'not-done' });
-        expect(await one.ids()).toEqual(idsOf(20));
+      for (const [text, target] of Object.entries({
+        'tidemark log recover': copy,
+        'its own TIDEMARK_ARCHIVE': other,
+      })) {
+        await target.push(20);
+        expect(await target.retain(ARCHIVE)).toMatchObject({
+          isOwner: false,
+          problems: [expect.stringContaining(text)],
+        });
+        await expect(target.log.erase('s')).rejects.toMatchObject({ code: 'conflict', outcome: 'not-done' });
+        expect(await target.ids()).toEqual(idsOf(20));
       }
       await expect(recoverAll(other)).rejects.toThrow('--adopt');
       expect(rig.archive.stored).toEqual(before);

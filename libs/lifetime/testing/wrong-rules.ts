@@ -68,7 +68,8 @@ export const wrongRules: Readonly<Record<string, WrongRule>> = {
     lifetime: { ...lifetime, lastOp: async (...args) => (await lifetime.lastOp(...args)) + 1n },
     database: {
       ...database,
-      streams: async (...args) => (await database.streams(...args)).map((one) => ({ ...one, head: one.head + 1n })),
+      streams: async (...args) =>
+        (await database.streams(...args)).map((entry) => ({ ...entry, head: entry.head + 1n })),
     },
   }),
   'lists without comparing the end of the list': blind((_, { list }) => list),

@@ -43,16 +43,16 @@ export class Chain {
   /** Returns the size of the ops. */
   add(ops: readonly SeenOp[]): number {
     let bytes = 0;
-    for (const one of ops) {
+    for (const seenOp of ops) {
       // An op has the next seq, or the first of its timeline.
-      const expected = highest(this.at, ...this.#bases.filter((base) => base < one.seq)) + 1n;
-      if (one.seq > expected) this.#found(expected, `the ops from here to ${one.seq - 1n} are missing`);
-      if (one.seq < expected) this.#found(one.seq, 'the op is out of order');
-      const line = lineOrFault(one);
+      const expected = highest(this.at, ...this.#bases.filter((base) => base < seenOp.seq)) + 1n;
+      if (seenOp.seq > expected) this.#found(expected, `the ops from here to ${seenOp.seq - 1n} are missing`);
+      if (seenOp.seq < expected) this.#found(seenOp.seq, 'the op is out of order');
+      const line = lineOrFault(seenOp);
       if (!(line instanceof Fault)) [this.#value, bytes] = [chained(this.#value, line), bytes + line.length];
-      else if (one.op !== null || line.message !== this.#unreadable)
-        this.#found(one.seq, (this.#unreadable = line.message));
-      this.at = one.seq;
+      else if (seenOp.op !== null || line.message !== this.#unreadable)
+        this.#found(seenOp.seq, (this.#unreadable = line.message));
+      this.at = seenOp.seq;
     }
     this.#ops += ops.length;
     return bytes;

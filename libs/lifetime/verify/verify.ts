@@ -136,13 +136,16 @@ class StreamCheck {
     const { database, found } = this.#options;
     if ((await this.#readState()).floor >= archived.at(-1)!.seq) return;
     const page = await database.readAhead(this.#stream, this.#chain.at, archived.length, 2 ** 26);
-    const stored = new Map(page.map((one) => [one.seq, lineOrFault(one)]));
+    const stored = new Map(page.map((seenOp) => [seenOp.seq, lineOrFault(seenOp)]));
     const { floor, erasedThrough } = await this.#readState();
-    for (const one of archived) {
-      if (one.seq <= highest(floor, erasedThrough) || stored.get(one.seq) === lineOf(one)) continue;
+    for (const sequencedOp of archived) {
+      if (sequencedOp.seq <= highest(floor, erasedThrough) || stored.get(sequencedOp.seq) === lineOf(sequencedOp))
+        continue;
       found(
-        one.seq,
-        stored.has(one.seq) ? 'the op differs between database and archive' : 'the op is missing in the database',
+        sequencedOp.seq,
+        stored.has(sequencedOp.seq)
+          ? 'the op differs between database and archive'
+          : 'the op is missing in the database',
       );
     }
   }
@@ -150,13 +153,15 @@ class StreamCheck {
   async #check(page: readonly SeenOp[]): Promise<void> {
     const { lifetime, found, checked } = this.#options;
     const bytes = this.#chain.add(page);
-    const ops = page.filter((one) => one.op !== null);
+    const ops = page.filter((seenOp) => seenOp.op !== null);
     const places = await lifetime.seqsOf(
       this.#stream,
       ops.map(({ op }) => op.opId),
     );
     const { idsForgottenThrough, erasedThrough } = await this.#readState();
-    for (const { seq, op } of ops.filter((one) => one.seq > highest(idsForgottenThrough, erasedThrough))) {
+    for (const { seq, op } of ops.filter(
+      (sequencedOp) => sequencedOp.seq > highest(idsForgottenThrough, erasedThrough),
+    )) {
       const seqs = places.get(op.opId) ?? [];
       if (seqs.length === 1 && seqs[0] === seq) continue;
       found(

@@ -198,7 +198,9 @@ class Append {
         continue;
       }
       this.#end.plan(standing.counter, standing.top);
-      const { stored } = await this.#find(waiting.map((one, at) => ({ waiting: one, item: standing.claims[at] })));
+      const { stored } = await this.#find(
+        waiting.map((pending, at) => ({ waiting: pending, item: standing.claims[at] })),
+      );
       if (stored > 0) return stored < waiting.length ? { kind: 'partly_known' } : null;
       if (!standing.isMet && waiting.some(({ isClaimed }) => !isClaimed)) throw mayBeRepeat(this.#stream);
       if (!standing.isMet) return { kind: 'head_differs', head: standing.head };
@@ -345,11 +347,11 @@ class Append {
   }
 
   #settleStored(round: Round<Pending>): void {
-    round.ops.forEach((one, i) => {
+    round.ops.forEach((pending, i) => {
       const seq = round.base + BigInt(i) + 1n;
-      if (one.mayBeStored && !one.isClaimed)
-        this.#warn({ op: one.op.opId, seq }, 'an op without a claim may be stored twice');
-      this.#setResult(one, { kind: 'stored', seq });
+      if (pending.mayBeStored && !pending.isClaimed)
+        this.#warn({ op: pending.op.opId, seq }, 'an op without a claim may be stored twice');
+      this.#setResult(pending, { kind: 'stored', seq });
     });
     this.#end.stored(round);
     this.#noteProgress();

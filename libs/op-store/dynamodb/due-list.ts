@@ -44,6 +44,6 @@ export class DynamoDueList implements DueList {
 
   async *all(after?: string | null): AsyncGenerator<string> {
     for await (const streams of streamsOf(this.#table, SCAN_ITEMS, after))
-      yield* streams.filter((one) => one !== OLDER_PROBE);
+      yield* streams.filter((stream) => stream !== OLDER_PROBE);
   }
 }

@@ -98,7 +98,7 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
     if (cut) await this.torn.claim(stream, this.state.seenBase);
     // This drops the segments that were taken off the list. One of a later version is another relay's, and then this
     // save will fail.
-    if (list) await this.#dropSegments(stream, list.after + 1n, I64_MAX, (one) => one.version <= version);
+    if (list) await this.#dropSegments(stream, list.after + 1n, I64_MAX, (stored) => stored.version <= version);
     const segment = list && stateItem(keyOf(stream, segmentSk(list.last)), { ...list, version });
     if (!(await registry.save(lifetimeKey(stream), state, segment))) return false;
     // The ops of the segment before are gone by now. Claims still need its burned seqs.
@@ -152,14 +152,14 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
     this.torn.readArchive = read;
   }
 
-  async #paced<T>(all: readonly T[], unitsOf: (one: T) => number, write: (one: T) => Promise<void>): Promise<void> {
+  async #paced<T>(all: readonly T[], unitsOf: (item: T) => number, write: (item: T) => Promise<void>): Promise<void> {
     const { clock, sleeper } = this.#options;
     let freeAtMs = clock.monotonic();
-    await mapConcurrent(all, CALLS_MAX, async (one) => {
+    await mapConcurrent(all, CALLS_MAX, async (item) => {
       // Time that was lost to throttling is not made up for at the expense of appends.
-      freeAtMs = Math.max(freeAtMs, clock.monotonic()) + (1000 * unitsOf(one)) / UNITS_PER_SEC;
+      freeAtMs = Math.max(freeAtMs, clock.monotonic()) + (1000 * unitsOf(item)) / UNITS_PER_SEC;
       await sleeper.sleep(Math.max(0, freeAtMs - clock.monotonic()));
-      await write(one);
+      await write(item);
     });
   }
 
@@ -233,7 +233,7 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
     await this.#dropSegments(stream, 0n, listStart, () => true);
     if (through <= done) return;
     const top = await table.top(stream);
-    const isOld = bases.some((one) => through <= one && one < top);
+    const isOld = bases.some((candidate) => through <= candidate && candidate < top);
     if (through > erasedThrough && !isOld && (through - done) * FORGOTTEN_SHARE < top - done) return;
     for (let from = -I64_MAX - 1n; from < 0n;) {
       const { items, isLast } = await table.keysBetween(stream, from, -1n, ['op_id', 'op_seq']);

@@ -104,10 +104,10 @@ class Page {
   }
 
   add(ops: readonly SequencedOp[], through: bigint): void {
-    for (const one of ops) {
-      if (one.seq > through) break;
-      this.ops.push(one);
-      this.#bytes += opTextBytes(one.op);
+    for (const sequencedOp of ops) {
+      if (sequencedOp.seq > through) break;
+      this.ops.push(sequencedOp);
+      this.#bytes += opTextBytes(sequencedOp.op);
     }
     this.through = through;
   }
@@ -125,11 +125,11 @@ export async function readAhead(
   let bytes = 0;
   for (let from = after > 0n ? after : 0n; ops.length < limit;) {
     const { items, isLast } = await table.opsAbove(stream, from, limit - ops.length);
-    for (const one of items.map((item) => seen(toSeq(item), () => toSequencedOp(item)))) {
-      bytes += one.op === null ? 0 : opTextBytes(one.op);
+    for (const seenOp of items.map((item) => seen(toSeq(item), () => toSequencedOp(item)))) {
+      bytes += seenOp.op === null ? 0 : opTextBytes(seenOp.op);
       if (bytes > bytesMax && ops.length > 0) return ops;
-      ops.push(one);
-      from = one.seq;
+      ops.push(seenOp);
+      from = seenOp.seq;
     }
     if (isLast || items.length === 0) break;
   }

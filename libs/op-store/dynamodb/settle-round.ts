@@ -67,5 +67,5 @@ function isKnown(code: string): boolean {
 
 function refused(reasons: readonly CancellationReason[]): RoundCancellation {
   const texts = reasons.map(({ Code = NONE, Message }) => (Message === undefined ? Code : `${Code}: ${Message}`));
-  return { kind: 'refused', reasons: texts.filter((one) => one !== NONE).join('; ') || 'no reason was given' };
+  return { kind: 'refused', reasons: texts.filter((text) => text !== NONE).join('; ') || 'no reason was given' };
 }

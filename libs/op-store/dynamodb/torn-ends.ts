@@ -91,10 +91,10 @@ export class TornEnds {
   async #listedAbove(stream: string, seq: bigint, { listed }: StreamLifetime): Promise<Segment[]> {
     const segments: Segment[] = [];
     for (let at = seq; at < listed;) {
-      const one = await this.#lifetime.segmentAbove(stream, at);
-      if (one === null || one.last > listed) break;
-      segments.push(one);
-      at = one.last;
+      const segment = await this.#lifetime.segmentAbove(stream, at);
+      if (segment === null || segment.last > listed) break;
+      segments.push(segment);
+      at = segment.last;
     }
     return segments;
   }

@@ -27,7 +27,7 @@ export const PACK_COLUMNS = `pack_ops, pack_bytes, iif(octet_length(pack) > ${BY
 
 const [CELL_END, RECORD_END] = ['\x1f', '\x1e'];
 const columnsOf = (...names: string[]): number[] =>
-  names.map((one) => OP_COLUMNS.findIndex(({ name }) => name === one));
+  names.map((wanted) => OP_COLUMNS.findIndex(({ name }) => name === wanted));
 const SHARED = columnsOf('envelope_version', 'site', 'domain', 'target_kind', 'field', 'op_type', 'author');
 const OWN = columnsOf('op_id', 'lamport', 'wall_clock', 'extra', 'value', 'target_id');
 export const [OP_ID, DOMAIN] = columnsOf('op_id', 'domain') as [number, number];

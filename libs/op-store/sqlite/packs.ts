@@ -48,7 +48,7 @@ export function sqlitePacks(connection: SqliteConnection): SqlPacks {
       read(({ opsAbove }) =>
         ranges.map(({ stream, after, through }) => {
           const ops: SeenOp[] = [];
-          opsAbove(stream, after, (one) => one.seq <= through && ops.push(one) > 0 && one.seq < through);
+          opsAbove(stream, after, (seenOp) => seenOp.seq <= through && ops.push(seenOp) > 0 && seenOp.seq < through);
           return ops;
         }),
       ),

@@ -44,7 +44,7 @@ export function sqliteTransfer(
       const change = refusesWrites(state) ? createTrigger : dropTrigger;
       // stream_ops may have another name, and every change of packed ids changes packed_levels.
       const tables = [...FENCED_TABLES, 'packed_levels'].filter(
-        (one) => one === 'stream_ops' || existing.includes(one),
+        (table) => table === 'stream_ops' || existing.includes(table),
       );
       await database.write(
         null,

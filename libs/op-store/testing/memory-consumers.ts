@@ -26,12 +26,12 @@ export class MemoryConsumerStore implements ConsumerStore {
   }
 
   async ofStream(stream: string): Promise<readonly Consumer[]> {
-    return [...this.rows.consumers.values()].filter((one) => one.stream === stream).sort(byKey);
+    return [...this.rows.consumers.values()].filter((consumer) => consumer.stream === stream).sort(byKey);
   }
 
   async list(after: string | null, limit: number): Promise<ConsumerPage> {
     const start = after === null ? null : keyOfToken(after);
-    const rest = [...this.rows.consumers.values()].filter((one) => start === null || byKey(one, start) > 0);
+    const rest = [...this.rows.consumers.values()].filter((consumer) => start === null || byKey(consumer, start) > 0);
     const consumers = rest.sort(byKey).slice(0, limit);
     return { consumers, next: rest.length > limit ? pageToken(consumers.at(-1)!) : null };
   }

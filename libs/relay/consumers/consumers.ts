@@ -61,7 +61,7 @@ export class Consumers {
     const { stream, name } = key;
     return untilSaved(async () => {
       const all = await consumers.ofStream(stream);
-      const existing = all.find((one) => one.name === name);
+      const existing = all.find((candidate) => candidate.name === name);
       if (existing !== undefined) return { consumer: existing, isNew: false };
       if (all.length >= NAMES_MAX) throw new Fault('conflict', `the stream has ${NAMES_MAX} consumers: remove one`);
       const cursor = from === 'head' ? await this.#headFor(stream, kind) : await this.#upToHead(stream, from);

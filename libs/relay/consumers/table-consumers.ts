@@ -30,7 +30,8 @@ export class TableConsumers {
     const isNew = partitions.length > 0 && (await this.rows.get(key)) === null;
     const created = await this.#createAll(isNew ? partitions : [], key, wanted, kind);
     // A split that ran meanwhile may have missed the new row.
-    if (!isNew) await mapConcurrent(await this.#partitionsOf(key), ROWS_AT_ONCE, (one) => this.#inherit(one));
+    if (!isNew)
+      await mapConcurrent(await this.#partitionsOf(key), ROWS_AT_ONCE, (partition) => this.#inherit(partition));
     return created;
   }
 
@@ -56,7 +57,7 @@ export class TableConsumers {
     if (ofTable !== null)
       throw new Fault('conflict', `"${key.name}" reads the whole table, and stays: remove it from ${ofTable.stream}`);
     await this.rows.remove(key);
-    await mapConcurrent(await this.#partitionsOf(key), ROWS_AT_ONCE, (one) => this.rows.remove(one));
+    await mapConcurrent(await this.#partitionsOf(key), ROWS_AT_ONCE, (partition) => this.rows.remove(partition));
   }
 
   async find(key: ConsumerKey): Promise<Consumer> {
@@ -71,8 +72,8 @@ export class TableConsumers {
     const rows = await mapConcurrent(await this.#partitionsOf(consumer), ROWS_AT_ONCE, (key) => this.find(key));
     const [own, ...others] = await this.rows.statuses([consumer, ...rows]);
     if (others.length === 0) return own!;
-    const lag = others.reduce((sum, one) => sum + one.lag, own!.lag);
-    const { failure } = [own!, ...others].find((one) => one.failure !== null && one.lag > 0n) ?? own!;
+    const lag = others.reduce((sum, status) => sum + status.lag, own!.lag);
+    const { failure } = [own!, ...others].find((status) => status.failure !== null && status.lag > 0n) ?? own!;
     return { ...own!, lag, failure, partitions: others.length, partition_rows: others };
   }
 
@@ -80,9 +81,9 @@ export class TableConsumers {
   async list(after: string | null, limit: number): Promise<Paged<'consumers', ConsumerStatus>> {
     const { consumers, next } = await this.rows.list(after, limit);
     const split = await this.#layouts.among(consumers.map(({ stream }) => withoutPartition(stream)));
-    const marked = consumers.map((one) => {
-      const streams = split.get(withoutPartition(one.stream));
-      return streams?.includes(one.stream) ? { ...one, partitions: streams.length - 1 } : one;
+    const marked = consumers.map((consumer) => {
+      const streams = split.get(withoutPartition(consumer.stream));
+      return streams?.includes(consumer.stream) ? { ...consumer, partitions: streams.length - 1 } : consumer;
     });
     return { consumers: marked, next };
   }
@@ -97,13 +98,14 @@ export class TableConsumers {
     const from = wanted.from === 'head' ? 'head' : 0n;
     const added: ConsumerKey[] = [];
     try {
-      await mapConcurrent(partitions, ROWS_AT_ONCE, async (one) => {
-        if ((await this.rows.create(one, { ...wanted, from }, kind)).isNew) added.push(one);
+      await mapConcurrent(partitions, ROWS_AT_ONCE, async (partition) => {
+        if ((await this.rows.create(partition, { ...wanted, from }, kind)).isNew) added.push(partition);
       });
       return await this.rows.create(key, wanted, kind);
     } catch (thrown) {
       // After a refusal these rows would hold ops back from retention for nobody.
-      if (['gone', 'conflict'].includes(asFault(thrown).code)) for (const one of added) await this.rows.remove(one);
+      if (['gone', 'conflict'].includes(asFault(thrown).code))
+        for (const partition of added) await this.rows.remove(partition);
       throw thrown;
     }
   }

@@ -24,5 +24,5 @@ export interface Webhook extends ConsumerKey {
   readonly isUnordered?: boolean | undefined;
 }
 
-export const isWanted = (one: SequencedOp, { stream, payload, except }: Webhook): boolean =>
-  !isPassedOver(one, stream, payload) && !isExcepted(one, except);
+export const isWanted = (sequencedOp: SequencedOp, { stream, payload, except }: Webhook): boolean =>
+  !isPassedOver(sequencedOp, stream, payload) && !isExcepted(sequencedOp, except);

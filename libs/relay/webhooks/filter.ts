@@ -18,7 +18,7 @@ export class WebhookFilter {
   readonly #options: { readonly opStore: BatchLog; readonly clock: Clock };
   readonly #where: Where;
   readonly #digest: string;
-  readonly #isWanted: (one: SequencedOp) => boolean;
+  readonly #isWanted: (sequencedOp: SequencedOp) => boolean;
   #scanned: Scanned | null = null;
   #state: FilterState | null;
 
@@ -27,7 +27,7 @@ export class WebhookFilter {
     options: { opStore: BatchLog; clock: Clock },
     where: Where,
     stored: FilterState | null,
-    isWanted: (one: SequencedOp) => boolean,
+    isWanted: (sequencedOp: SequencedOp) => boolean,
   ) {
     this.#options = options;
     this.#where = where;
@@ -59,7 +59,9 @@ export class WebhookFilter {
     if (known === null || nowMs >= known.untilMs || !(await this.#isInLog(stream, matches[0]))) {
       const from = matches[0]?.before ?? last;
       const { ops, next } = await this.#options.opStore.read(stream, from, BATCH_OPS_MAX, bytesMax);
-      matches = ops.flatMap((one, at) => (this.meets(one) ? { ...one, before: ops[at - 1]?.seq ?? from } : []));
+      matches = ops.flatMap((sequencedOp, at) =>
+        this.meets(sequencedOp) ? { ...sequencedOp, before: ops[at - 1]?.seq ?? from } : [],
+      );
       last = next;
       this.#scanned = { after, last, matches, untilMs: nowMs + AHEAD_MS };
     }
@@ -99,5 +101,5 @@ export function isExcepted({ op }: SequencedOp, except: readonly Where[] | undef
 function hasField(record: JsonValue, { field, test, value }: Where[number]): boolean {
   const type = storedJson(value)?.constructor;
   const values = valuesInRecord(record, placeOf(field)).flat();
-  return values.some((one) => test === 'from' || test === 'to' || one?.constructor === type);
+  return values.some((found) => test === 'from' || test === 'to' || found?.constructor === type);
 }

@@ -16,10 +16,13 @@ const isEvent = (op: Op, stream: string): boolean => isEventOf(tableOf(stream), 
  * True if the op alone shows that it needs no request. A vendor sends nothing but events. Any other webhook also sends
  * a pushed op that has its fields, because receivers may rely on those.
  */
-export function isPassedOver(one: SequencedOp, stream: string, payload: Payload | undefined): boolean {
-  if (payload === undefined || isEvent(one.op, stream)) return false;
+export function isPassedOver(sequencedOp: SequencedOp, stream: string, payload: Payload | undefined): boolean {
+  if (payload === undefined || isEvent(sequencedOp.op, stream)) return false;
   if (payload.vendor !== undefined) return true;
-  return (one.op.opType === 'delete' || isOnRecord(one.op, stream)) && payloadOf(one, payload).kind === 'unfit';
+  return (
+    (sequencedOp.op.opType === 'delete' || isOnRecord(sequencedOp.op, stream)) &&
+    payloadOf(sequencedOp, payload).kind === 'unfit'
+  );
 }
 
 /**

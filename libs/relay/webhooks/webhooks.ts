@@ -113,7 +113,7 @@ export class Webhooks {
       await this.#refreshHold();
       const entries = await this.#withPartitions(this.#entries);
       const rows = await this.#rows(entries);
-      const create = async (one: Webhook) => void rows.set(keyOf(one), await this.#create(one));
+      const create = async (webhook: Webhook) => void rows.set(keyOf(webhook), await this.#create(webhook));
       const missing = [...entries.values()].filter((webhook) => !rows.has(keyOf(webhook)));
       const listed = missing.filter(({ table }) => table === undefined);
       await each(listed, problems, running, create);

@@ -69,7 +69,7 @@ function covers<Wanted>(
   wanted: Wanted | null,
   fits: (granted: string, wanted: Wanted) => boolean,
 ): boolean {
-  return granted === '*' || (wanted !== null && granted.some((one) => fits(one, wanted)));
+  return granted === '*' || (wanted !== null && granted.some((pattern) => fits(pattern, wanted)));
 }
 
 const same = (granted: string, wanted: string | typeof SOME_TENANT): boolean =>

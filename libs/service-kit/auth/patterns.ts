@@ -34,8 +34,8 @@ export function streamProblem(pattern: string, namesTenants: boolean): string | 
 export function overlapIn(names: readonly string[]): readonly [string, string] | null {
   const patterns = [...new Set(names)].filter((name) => name.includes('{'));
   const parts = patterns.map(partsOf);
-  for (const [at, one] of parts.entries()) {
-    const other = parts.findIndex((later, index) => index > at && canSpell(one, later));
+  for (const [at, pattern] of parts.entries()) {
+    const other = parts.findIndex((later, index) => index > at && canSpell(pattern, later));
     if (other !== -1) return [patterns[at]!, patterns[other]!];
   }
   return null;

@@ -60,7 +60,7 @@ const listed = (names: Grant['streams'] | undefined): readonly string[] => (type
 export function applyRules(rules: readonly JwtRule[], caller: Caller): AuthVerdict {
   const valuesOf = (claim: string) => claimValues(caller.claims, claim);
   const matching = rules.filter(({ when = {} }) =>
-    Object.entries(when).every(([claim, any]) => [any].flat().some((one) => valuesOf(claim).includes(String(one)))),
+    Object.entries(when).every(([claim, any]) => [any].flat().some((value) => valuesOf(claim).includes(String(value)))),
   );
   const grants = [...caller.grants];
   for (const grant of matching.flatMap(({ grants }) => grants)) {

@@ -127,7 +127,7 @@ export class Readiness {
     const entries = Object.entries(checks).map(async ([name, check]) => [name, await this.#run(name, check)] as const);
     const checked = await Promise.all(entries);
     for (const [name, { result }] of checked) report(name, result === 'ok');
-    const failed = checked.flatMap(([, one]) => ('isOutage' in one ? [one] : []));
+    const failed = checked.flatMap(([, result]) => ('isOutage' in result ? [result] : []));
     this.#awaySinceMs = failed.length === 0 ? null : (this.#awaySinceMs ?? beganAtMs);
     const isInGrace =
       failed.every(({ isOutage }) => isOutage) && beganAtMs - (this.#awaySinceMs ?? beganAtMs) < graceMs;
@@ -176,7 +176,7 @@ export async function reportWarnings(
   let known: readonly string[] = [];
   while (!signal.aborted) {
     const now = warnings();
-    for (const warning of now.filter((one) => !known.includes(one))) {
+    for (const warning of now.filter((text) => !known.includes(text))) {
       log.warn({}, warning);
       pass(warning);
     }

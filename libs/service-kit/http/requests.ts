@@ -76,7 +76,7 @@ export class Routes {
   readonly all: Route[] = [];
 
   add({ method, url }: { readonly method: string | readonly string[]; readonly url: string }): void {
-    for (const one of [method].flat()) this.all.push({ method: one, url });
+    for (const verb of [method].flat()) this.all.push({ method: verb, url });
   }
 
   /** Every method that a route has, sorted. */
@@ -150,12 +150,14 @@ interface Described {
 /** Returns the query parameters that an OpenAPI document lists. */
 export function queryParametersOf(document: object): ParametersByRoute {
   const { paths, components } = document as Described;
-  const resolved = (one: Parameter): Parameter | undefined =>
-    one.$ref === undefined ? one : components.parameters?.[one.$ref.split('/').at(-1) ?? ''];
+  const resolved = (parameter: Parameter): Parameter | undefined =>
+    parameter.$ref === undefined ? parameter : components.parameters?.[parameter.$ref.split('/').at(-1) ?? ''];
   return new Map(
     Object.entries(paths).flatMap(([path, operations]) =>
       Object.entries(operations).map(([method, { parameters = [] }]) => {
-        const known = parameters.flatMap((one) => (resolved(one)?.in === 'query' ? [resolved(one)?.name ?? ''] : []));
+        const known = parameters.flatMap((parameter) =>
+          resolved(parameter)?.in === 'query' ? [resolved(parameter)?.name ?? ''] : [],
+        );
         return [`${method.toUpperCase()} ${path.replaceAll(/\{(\w+)\}/g, ':$1')}`, known] as const;
       }),
     ),

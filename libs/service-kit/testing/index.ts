@@ -71,7 +71,8 @@ export class OpenApiCheck {
   async ask(base: string, method: string, place: string, init: RequestInit = {}): Promise<number> {
     const response = await fetch(`${base}${place}`, { method, ...init });
     const found = this.#operations.find(
-      (one) => one.method === method.toLowerCase() && patternOf(one.template).test(place.split('?')[0] as string),
+      (candidate) =>
+        candidate.method === method.toLowerCase() && patternOf(candidate.template).test(place.split('?')[0] as string),
     );
     const described = this.#resolved((found?.operation.responses as Part | undefined)?.[String(response.status)]);
     const contentType = response.headers.get('content-type')?.split(';')[0] ?? '';
@@ -102,10 +103,10 @@ export class OpenApiCheck {
     const named = Object.entries(components).flatMap(([kind, all]) =>
       Object.keys(all).map((name) => `#/components/${kind}/${name}`),
     );
-    const schemes = (this.document.security as unknown as Part[]).flatMap((one) => Object.keys(one));
+    const schemes = (this.document.security as unknown as Part[]).flatMap((requirement) => Object.keys(requirement));
     return [
       ...pointers.filter((pointer) => this.#at(pointer) === undefined).map((pointer) => `nothing is at ${pointer}`),
-      ...named.filter((one) => !pointers.includes(one)).map((one) => `nothing points to ${one}`),
+      ...named.filter((name) => !pointers.includes(name)).map((name) => `nothing points to ${name}`),
       ...difference(schemes, Object.keys(securitySchemes)).map((name) => `security scheme ${name}`),
     ];
   }
@@ -130,19 +131,23 @@ export class OpenApiCheck {
       const id = idOf(operation);
       const declared = [item.parameters, operation.parameters]
         .flatMap((list) => (list ?? []) as unknown as Part[])
-        .map((one) => this.#resolved(one))
-        .flatMap((one) => ((one?.in as unknown) === 'path' ? [String(one?.name)] : []));
+        .map((parameter) => this.#resolved(parameter))
+        .flatMap((parameter) => ((parameter?.in as unknown) === 'path' ? [String(parameter?.name)] : []));
       const inPath = [...template.matchAll(/\{(\w+)\}/g)].map(([, name]) => String(name));
-      const responses = Object.values(operation.responses as Part).map((one) => this.#resolved(one));
+      const responses = Object.values(operation.responses as Part).map((response) => this.#resolved(response));
       const schemas = [...responses, this.#resolved(operation.requestBody)].flatMap(
         (body) => body?.content?.['application/json']?.schema ?? [],
       );
       return [
-        ...(ids.filter((one) => one === id).length > 1 ? [`${id}: not the only operation of this id`] : []),
+        ...(ids.filter((other) => other === id).length > 1 ? [`${id}: not the only operation of this id`] : []),
         ...(tags.includes(String((operation.tags as unknown as string[])[0])) ? [] : [`${id}: unknown tag`]),
         ...(String(declared) === String(inPath) ? [] : [`${id}: parameters ${String(declared)}`]),
-        ...(responses.every((one) => one?.description !== undefined) ? [] : [`${id}: an answer without description`]),
-        ...(schemas.every((one) => refOf(one)?.startsWith('#/components/schemas/')) ? [] : [`${id}: unnamed schema`]),
+        ...(responses.every((response) => response?.description !== undefined)
+          ? []
+          : [`${id}: an answer without description`]),
+        ...(schemas.every((schema) => refOf(schema)?.startsWith('#/components/schemas/'))
+          ? []
+          : [`${id}: unnamed schema`]),
       ];
     });
   }
@@ -197,4 +202,4 @@ const patternOf = (template: string) =>
   new RegExp(`^${template.replaceAll('.', '\\.').replaceAll(/\{\w+\}/g, '[^/]+')}$`);
 
 const difference = (some: readonly string[], others: readonly string[]): string[] =>
-  [...some, ...others].filter((one) => !some.includes(one) || !others.includes(one));
+  [...some, ...others].filter((name) => !some.includes(name) || !others.includes(name));

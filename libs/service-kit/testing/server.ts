@@ -89,7 +89,7 @@ export class SpecServer {
   }
 
   async metric(name: string): Promise<number> {
-    const line = (await this.metrics.registry.metrics()).split('\n').find((one) => one.startsWith(name));
+    const line = (await this.metrics.registry.metrics()).split('\n').find((text) => text.startsWith(name));
     return Number(line?.split(' ').at(-1));
   }
 

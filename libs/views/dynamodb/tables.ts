@@ -65,8 +65,8 @@ const RIGHTS: readonly Right[] = [
     use: (client, TableName) => {
       const ExpressionAttributeValues = { ':stream': STREAM };
       const KeyConditionExpression = 'stream_id = :stream';
-      const one = { KeyConditionExpression, ExpressionAttributeValues, ConsistentRead: true, Limit: 1 };
-      return client.send(new QueryCommand({ TableName, ...one }));
+      const request = { KeyConditionExpression, ExpressionAttributeValues, ConsistentRead: true, Limit: 1 };
+      return client.send(new QueryCommand({ TableName, ...request }));
     },
   },
   {

@@ -35,7 +35,7 @@ export function prepareDocuments(
 ): Sync<'document' | 'documentPart' | 'documents'> {
   const inOrder = (cells: string) =>
     handle.prepare<[object], CellRow>(`${cells} ORDER BY id, field, member`).safeIntegers();
-  const one = inOrder(`${OF_PAGE} AND id = +@id`);
+  const ofDocument = inOrder(`${OF_PAGE} AND id = +@id`);
   const first = inOrder(OF_PAGE);
   const above = inOrder(`${OF_PAGE} AND id > +@after`);
   const firstPart = inOrder(OF_PART);
@@ -63,7 +63,7 @@ export function prepareDocuments(
       const find = prepareLookup(idsOf(lookup, from !== null));
       const ids = find.all({ stream, after: from, ...boundsOf(lookup) }) as string[];
       for (const id of ids)
-        for (const row of one.iterate({ stream, kind: lookup.index.kind, id }))
+        for (const row of ofDocument.iterate({ stream, kind: lookup.index.kind, id }))
           if (!reader.take(row)) return reader.page(false);
       if (ids.length < FOUND_MAX) return reader.page(true);
       from = ids.at(-1)!;

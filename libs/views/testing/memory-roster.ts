@@ -13,7 +13,7 @@ export class MemoryRoster implements Roster {
   async renew(entry: RosterEntry, forMs: number): Promise<readonly RosterEntry[]> {
     const nowMs = this.#clock.now();
     this.#listed.set(entry.worker, { entry, untilMs: nowMs + forMs });
-    const alive = [...this.#listed.values()].filter(({ untilMs }) => untilMs > nowMs).map((one) => one.entry);
+    const alive = [...this.#listed.values()].filter(({ untilMs }) => untilMs > nowMs).map((listing) => listing.entry);
     return alive.filter(({ worker, team }) => worker !== entry.worker && team === entry.team);
   }
 

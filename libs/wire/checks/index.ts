@@ -70,7 +70,7 @@ export function checkFlow(facts: HealthFacts): FlowFinding[] {
     const more = found.splice(FINDINGS_PER_CHECK_MAX);
     if (more[0] !== undefined)
       found.push({ ...more[0], what: `${more.length} more findings, such as: ${more[0].what}` });
-    return found.map((one) => ({ ...one, area, alert }));
+    return found.map((trouble) => ({ ...trouble, area, alert }));
   }).sort(bySeverity);
 }
 

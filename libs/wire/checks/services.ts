@@ -19,7 +19,7 @@ export function* failingStores({ services }: HealthFacts): Iterable<Trouble> {
 /** What a service has found by itself, such as a queue that lost events, or webhooks that are held after a restore. */
 export function* warnings(facts: HealthFacts): Iterable<Trouble> {
   const covered = new Set(Array.from(wrongTotals(facts), ({ what }) => what));
-  if (facts.consumers?.some((one) => one.missing_field)) covered.add(`relay: ${MISSING_FIELD}`);
+  if (facts.consumers?.some((consumer) => consumer.missing_field)) covered.add(`relay: ${MISSING_FIELD}`);
   for (const { app, warnings: texts } of facts.services)
     for (const what of texts.map((text) => `${app}: ${text}`))
       if (!covered.has(what)) yield warning(what, `follow that advice, and restart ${app} if you change a setting`);

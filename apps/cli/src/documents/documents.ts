@@ -156,7 +156,7 @@ async function* rowsOf(
   source: DocumentSource,
   pages: AsyncIterable<ListedPage> | Iterable<ListedPage>,
 ): AsyncGenerator<readonly OutputRow[]> {
-  for await (const page of pages) yield page.documents.map((one) => shownRowOf(source, one));
+  for await (const page of pages) yield page.documents.map((document) => shownRowOf(source, document));
 }
 
 /** Looks the given kind up as a record's id, as in `documents 0.rides R-1`. Returns null if it cannot be one. */

@@ -90,7 +90,7 @@ export async function hasOwnRecords({ relay, fold }: Holders, { stream, kinds }:
   const route = `/streams/${segment(stream)}/ops?since=${floor}&limit=1&stale=0`;
   const [op] = (await relay.request<PulledOps>('GET', route)).ops;
   if (op !== undefined) return parseReject(op.value ?? '') === null;
-  const kind = kinds.find((one) => one === parseStreamName(stream)?.table) ?? kinds[0];
+  const kind = kinds.find((candidate) => candidate === parseStreamName(stream)?.table) ?? kinds[0];
   if (fold === null || kind === undefined) return false;
   const list = `${streamRoute(stream)}/documents/${segment(kind)}?limit=1`;
   const { documents } = await fold.request<Documents>('GET', list);

@@ -145,7 +145,7 @@ async function confirm({ flags }: Call, holders: Holders, found: Found): Promise
   (await effectsOnReceivers(holders.relay, streams)).forEach(complain);
   if (flags.has('yes')) return;
   complain(`This erases permanently, at ${holders.relay.url}:`);
-  for (const one of found) complain(`  ${one.stream}: ${describe(holders, one)}`);
+  for (const holdings of found) complain(`  ${holdings.stream}: ${describe(holders, holdings)}`);
   const { stream } = found[0];
   await confirmByTyping(stream);
   await withProgress((report) => drainQueue(holders, stream, report));

@@ -30,7 +30,7 @@ export const OWN_COLUMNS = {
 export function parseColumns(list: string | undefined): Unnamed[] {
   return (list?.split(',') ?? []).map((item) => {
     const [, text = '', given] = /^(.*):(\w+)$/s.exec(item) ?? [];
-    const [field, type] = [parseField(text), TYPES.find((one) => one === given)];
+    const [field, type] = [parseField(text), TYPES.find((candidate) => candidate === given)];
     if (field && type) return { field, type, isRequested: true };
     throw usage(`--columns: ${JSON.stringify(item)} must be FIELD:TYPE, with one of the types ${TYPES.join(', ')}`);
   });
@@ -40,12 +40,14 @@ export function parseColumns(list: string | undefined): Unnamed[] {
 export function columnsOf(table: Pick<Table, 'schema' | 'totals'>, requested: readonly Unnamed[]): ExportColumn[] {
   const columns = new Map<string, Unnamed>();
   const known = ({ path }: RecordField) => columns.get(JSON.stringify(path));
-  const set = (one: Unnamed) => columns.set(JSON.stringify(one.field.path), { ...known(one.field), ...one });
+  const set = (column: Unnamed) =>
+    columns.set(JSON.stringify(column.field.path), { ...known(column.field), ...column });
   for (const [name, parts] of propertiesOf(table.schema)) set({ field: memberField(name), type: typeOf(parts) });
   for (const total of Object.values(table.totals ?? {}) as WrittenTotal[]) {
-    for (const one of total.by) {
-      const field = parseField(typeof one === 'string' ? one : (one.field ?? ''));
-      if (field && typeof one !== 'string') set({ field, type: 'time', zone: known(field)?.zone ?? one.zone });
+    for (const grouping of total.by) {
+      const field = parseField(typeof grouping === 'string' ? grouping : (grouping.field ?? ''));
+      if (field && typeof grouping !== 'string')
+        set({ field, type: 'time', zone: known(field)?.zone ?? grouping.zone });
       else if (field && !known(field)) set({ field, type: 'text' });
     }
     for (const field of measuredFields(total).flatMap((text) => parseField(text) ?? []))

@@ -81,5 +81,5 @@ export function jsonOf(value: unknown): JsonValue {
   const entries = Array.isArray(value.entries)
     ? value.entries.map((entry: { key: unknown; value: unknown }) => [entry.key, entry.value])
     : Object.entries(value.entries as object);
-  return new JsonObject(new Map(entries.map(([key, one]) => [String(key), jsonOf(one)])));
+  return new JsonObject(new Map(entries.map(([key, member]) => [String(key), jsonOf(member)])));
 }

@@ -66,7 +66,7 @@ async function run(call: Call): Promise<void> {
       const parts = streams.map((stream) => new StreamExport(job, stream));
       for (const part of parts) await part.sync(flags.has('rewind'));
       const stored = () => parts.find(({ footer }) => footer)?.footer?.columns;
-      const wanted = columnsOf(definition, [...(stored() ?? []).filter((one) => one.isRequested), ...requested]);
+      const wanted = columnsOf(definition, [...(stored() ?? []).filter((column) => column.isRequested), ...requested]);
       const behind = parts.find(({ isBehind }) => isBehind);
       if (behind && where.startsWith('s3:')) await assertConditional(place);
       if (behind && !stored()) previewColumns(wanted, await behind.sample()).forEach(complain);
@@ -105,7 +105,9 @@ function sayResult({ json }: Call, part: StreamExport): void {
 
 function warnOfChanges(stored: readonly ExportColumn[], wanted: readonly ExportColumn[]): void {
   const [added, dropped] = [lackedBy(stored, wanted), lackedBy(wanted, stored)];
-  const changes = [...added.map((one) => `lack ${one}`), ...dropped.map((one) => `still have ${one}`)].join(', ');
+  const changes = [...added.map((column) => `lack ${column}`), ...dropped.map((column) => `still have ${column}`)].join(
+    ', ',
+  );
   if (changes) complain(`warning: the files ${changes}; to change their columns, export to a new place`);
 }
 

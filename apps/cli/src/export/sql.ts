@@ -56,14 +56,14 @@ async function viewsOf(place: Archive): Promise<Map<string, string[]>> {
   if (streams.length === 0) throw new Problem(`${place.where} has no events: run tidemark export`, EXIT.notFound);
   const nameOf = (table: string) => parseStreamName(table)?.table ?? table;
   const views = new Map<string, string[]>();
-  for (const [table, parts] of Map.groupBy(streams, (one) => one.table)) {
+  for (const [table, parts] of Map.groupBy(streams, (footer) => footer.table)) {
     if (new Set(parts.map(({ columns }) => JSON.stringify(columns))).size > 1)
       throw new Problem(`the partitions of ${table} have different columns: export it to a new place`);
     const split = parts.flatMap(({ stream }) => parsePartitionName(stream)?.partitions ?? []);
     if (split.length < (split[0] ?? 0))
       complain(`${table} has files of ${split.length} of ${split[0]} partitions; the others are empty or not exported`);
     const isShared = streams.some(
-      (one) => one.table !== table && nameOf(one.table).toLowerCase() === nameOf(table).toLowerCase(),
+      (footer) => footer.table !== table && nameOf(footer.table).toLowerCase() === nameOf(table).toLowerCase(),
     );
     const name = isShared ? table : nameOf(table);
     if ([...views.keys()].some((other) => other.toLowerCase() === name.toLowerCase()))

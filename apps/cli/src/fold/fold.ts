@@ -85,7 +85,8 @@ function holes(call: Call): Promise<void> {
   return sayEach(
     workerOf(call).list<StreamHoles>('/v1/fold/holes', 'streams'),
     { json: call.json, noun: 'stream with holes', plural: 'streams with holes', none: 'no holes' },
-    (one) => `${one.stream}  folded through ${one.folded_through}  ${one.holes.map(holeText).join(', ')}`,
+    (partition) =>
+      `${partition.stream}  folded through ${partition.folded_through}  ${partition.holes.map(holeText).join(', ')}`,
   );
 }
 

@@ -44,7 +44,7 @@ export function judge(found: Survey): Finding[] {
   const { services, queues, worker, consumers, table_files, gaps } = found;
   const flow = flowFindings(found);
   const ifClean = (part: unknown, area: Area, what: string): Finding[] =>
-    !part || flow.some((one) => one.area === area && one.level !== 'note') ? [] : [ok(area, what)];
+    !part || flow.some((finding) => finding.area === area && finding.level !== 'note') ? [] : [ok(area, what)];
   return [
     ...services.flatMap(judgeHealth),
     ...flow,

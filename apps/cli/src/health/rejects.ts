@@ -31,7 +31,7 @@ export async function rejectsIn(
   }
   const listed = unread.length === 0 ? [] : await observed();
   for (const stream of unread) {
-    const ends = listed?.find((one) => one.stream === stream);
+    const ends = listed?.find((entry) => entry.stream === stream);
     if (listed === null || ends !== undefined) found.push({ stream, count: ends ? countOf(ends) : null, error: null });
   }
   return found;

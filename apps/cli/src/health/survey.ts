@@ -92,7 +92,7 @@ export async function survey(apis: readonly Api[], report: Progress, readsAll: b
   const services = probed.map(({ health }) => health);
   const gaps = new Map<Service, Problem>();
   async function part<T>(service: Service, read: (api: Api) => Promise<T>): Promise<T | null> {
-    const api = apis.find((one, at) => one.service === service && services[at]?.status === 'ok');
+    const api = apis.find((candidate, at) => candidate.service === service && services[at]?.status === 'ok');
     if (api === undefined) return null;
     return read(api).catch((problem: unknown) => {
       if (!(problem instanceof Problem)) throw problem;
@@ -277,4 +277,4 @@ export function skewOf(theirsMs: number, fromMs: number, untilMs: number): numbe
 }
 
 export const sum = (numbers: readonly (Int64 | bigint)[]): bigint =>
-  numbers.reduce<bigint>((total, one) => total + BigInt(one), 0n);
+  numbers.reduce<bigint>((total, number) => total + BigInt(number), 0n);

@@ -95,7 +95,8 @@ export function prepareFolder(): { readonly folder: string; readonly written: re
 
 /** Each subfolder of a folder that serves something else would be taken for a tenant. */
 function refuseOtherUse(names: readonly string[]): void {
-  const isTenant = (name: string) => ['tables', 'tenant.json'].some((one) => existsSync(path.join(FOLDER, name, one)));
+  const isTenant = (name: string) =>
+    ['tables', 'tenant.json'].some((entry) => existsSync(path.join(FOLDER, name, entry)));
   if (names.length === 0 || names.some(isTenant)) return;
   const fix = `write TIDEMARK_TABLES_DIR=./tidemark-tables into ${ENV_FILE}, and run this again`;
   throw new Problem(`${FOLDER} has other files, and nothing was written: ${fix}`);

@@ -91,8 +91,8 @@ async function warnOfRepeats(tokens: ReturnType<typeof parse>['tokens'], options
 }
 
 async function runGroup(title: string, group: CommandGroup, args: readonly string[], host: Host): Promise<number> {
-  const all = [group, group.bare, ...Object.values(group.commands)].flatMap((one) =>
-    Object.entries(one?.options ?? {}),
+  const all = [group, group.bare, ...Object.values(group.commands)].flatMap((entry) =>
+    Object.entries(entry?.options ?? {}),
   );
   const { tokens, flags } = parse(title, args, Object.fromEntries(all));
   const name = tokens.find((token) => token.kind === 'positional');
@@ -131,7 +131,7 @@ export function helpLines(title: string, chosen: Command | CommandGroup): string
   const paragraphs = [
     [`Usage: ${title} ${args ? `${args} ` : ''}[options]`],
     [chosen.summary],
-    tableLines(commands.map(([name, one]) => [`  ${name} ${one.args ?? ''}`, one.summary])),
+    tableLines(commands.map(([name, command]) => [`  ${name} ${command.args ?? ''}`, command.summary])),
     tableLines(options.map(([name, text]) => [`  --${name}`, text])),
     chosen.notes ?? [],
   ];

@@ -87,7 +87,7 @@ export const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown }
 
 /** A bigint becomes a number with all its digits. */
 export function sayJson(value: object, indent = 0): void {
-  const exact = (_: string, one: unknown) => (typeof one === 'bigint' ? rawJSON(String(one)) : one);
+  const exact = (_: string, member: unknown) => (typeof member === 'bigint' ? rawJSON(String(member)) : member);
   sayAll(JSON.stringify(value, exact, indent).split('\n'));
 }
 

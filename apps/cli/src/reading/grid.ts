@@ -30,7 +30,7 @@ export class Grid {
   linesOf(rows: readonly OutputRow[]): string[] {
     if (rows.length === 0) return [];
     for (const row of rows) this.#measure(row);
-    const width = [...this.#widths.values()].reduce((sum, one) => sum + GAP.length + one, -GAP.length);
+    const width = [...this.#widths.values()].reduce((sum, columnWidth) => sum + GAP.length + columnWidth, -GAP.length);
     if (width > this.#widthMax || this.#widths.size > COLUMNS_MAX) {
       [this.#columns, this.#widths, this.#isNumeric] = [new OutputColumns([], this.#layout), new Map(), new Map()];
       this.#header = '';

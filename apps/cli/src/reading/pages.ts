@@ -52,7 +52,7 @@ export function pageOf(api: Api, response: ApiResponse): ListedPage {
   if (!Array.isArray(documents) || (next !== null && typeof next !== 'string')) throw api.unexpectedResponse();
   const through = members.get('folded_through');
   return {
-    documents: documents.map((one) => documentOf(api, one)),
+    documents: documents.map((document) => documentOf(api, document)),
     next,
     foldedThrough: through instanceof JsonNumber ? BigInt(through.text) : 0n,
     warning: readWarningHeader(response.headers),

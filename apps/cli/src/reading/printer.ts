@@ -29,7 +29,7 @@ export function printerOf(call: Call, source: DocumentSource): (documents: reado
     grid ??= new Grid(widthMax, isTotal && isTTY ? 'total' : 'documents');
     if (call.flags.has('records')) sayAll(documents.map(recordText));
     else if (call.json) sayAll(documents.map(({ whole }) => writeJson(whole)));
-    else if (hasColumns) sayAll(grid.linesOf(documents.map((one) => shownRowOf(source, one))));
+    else if (hasColumns) sayAll(grid.linesOf(documents.map((document) => shownRowOf(source, document))));
     else sayAll(documents.map(({ id, fields }) => `${id}  ${writeJson(fields)}`));
   };
 }

@@ -119,7 +119,9 @@ async function supervise(
   await holdFolder(folderOf(env));
   const supervisor = new Supervisor(call.host, env);
   const ended = Promise.race([stopRequested(call, supervisor), supervisor.failed]);
-  const started = Promise.all(services.map((one) => supervisor.start(one, apps, path.join(folderOf(env), 'logs'))));
+  const started = Promise.all(
+    services.map((service) => supervisor.start(service, apps, path.join(folderOf(env), 'logs'))),
+  );
   let code: number = EXIT.ok;
   try {
     const isReady = await withProgress(

@@ -27,15 +27,17 @@ export const status: Command = {
     if (call.json) sayJson({ totals: totalsOf(found), ...parts, findings: flowFindings(found), errors });
     else show(found, rows);
     errors.forEach(complain);
-    return found.services.some((one) => stateOf(one) !== 'ready') ? EXIT.unavailable : gaps[0]?.problem.exitCode;
+    return found.services.some((service) => stateOf(service) !== 'ready')
+      ? EXIT.unavailable
+      : gaps[0]?.problem.exitCode;
   },
 };
 
 function totalsOf({ queues, streams }: Survey) {
   // A view that is ahead of its log must not hide the lag of others.
   const total = (key: 'lag' | 'parked') =>
-    streams?.every((one) => one[key] !== null)
-      ? sum(streams.map((one) => one[key] ?? 0).filter((count) => count > 0))
+    streams?.every((stream) => stream[key] !== null)
+      ? sum(streams.map((stream) => stream[key] ?? 0).filter((count) => count > 0))
       : null;
   return {
     streams: streams?.length ?? null,
@@ -55,11 +57,11 @@ function stateOf({ status, checks }: Health): string {
 function streamRow([name, all]: [string, Stream[]]): (string | bigint)[] {
   const streams = all.filter(({ stream }) => stream === name || parsePartitionName(stream) !== null);
   const figures = (['head', 'folded_through', 'lag', 'parked'] as const).map((key) =>
-    streams.some((one) => one[key] === null) ? '?' : sum(streams.map((one) => one[key]!)),
+    streams.some((stream) => stream[key] === null) ? '?' : sum(streams.map((stream) => stream[key]!)),
   );
   const partition = streams.find(({ stream }) => stream !== name);
   if (partition === undefined) return [name, ...figures];
-  const slowest = streams.reduce((most, one) => ((one.lag ?? 0n) > (most.lag ?? 0n) ? one : most));
+  const slowest = streams.reduce((most, stream) => ((stream.lag ?? 0n) > (most.lag ?? 0n) ? stream : most));
   const behind = slowest.lag ? `, slowest: ${slowest.stream} with lag ${slowest.lag}` : '';
   return [name, ...figures, `${parsePartitionName(partition.stream)!.partitions} partitions${behind}`];
 }
@@ -69,19 +71,23 @@ function show(found: Survey, rowsMax: number): void {
     if (rows.length > 0) sayTable([[], header, ...rows.slice(0, rowsMax)]);
     if (rows.length > rowsMax) say(`... and ${rows.length - rowsMax} more (--rows)`);
   };
-  sayTable(found.services.map((one) => [SERVICES[one.service].app, one.url, stateOf(one)]));
+  sayTable(found.services.map((service) => [SERVICES[service.service].app, service.url, stateOf(service)]));
   const totals = Object.entries(totalsOf(found)).map(([name, count]) => `${name.replace('_', ' ')} ${count ?? '?'}`);
   ['', totals.join(', ')].forEach(say);
   if (found.has_more_streams) say(`${unreadStreams(found)} (--all)`);
   table(
     ['REJECTED RECORDS', 'COUNT', 'LAST REASON'],
-    found.rejects?.map((one) => [one.stream, one.count ?? '?', shortened(one.error ?? '? (no read permission)')]),
+    found.rejects?.map((rejects) => [
+      rejects.stream,
+      rejects.count ?? '?',
+      shortened(rejects.error ?? '? (no read permission)'),
+    ]),
   );
   table(
     ['TENANT', 'QUEUED', 'OLDEST', 'DEAD LETTERS'],
     found.queues
       ?.toSorted((a, b) => Number(b.dead_letters) - Number(a.dead_letters) || b.oldest_ms - a.oldest_ms)
-      .map((one) => [one.tenant, one.messages, `${Math.round(one.oldest_ms / 1000)} s`, one.dead_letters]),
+      .map((queue) => [queue.tenant, queue.messages, `${Math.round(queue.oldest_ms / 1000)} s`, queue.dead_letters]),
   );
   table(
     ['STREAM', 'HEAD', 'FOLDED', 'LAG', 'PARKED'],
@@ -91,7 +97,7 @@ function show(found: Survey, rowsMax: number): void {
     ['STREAM', 'TOTAL', 'EVENTS', 'MAY BE UNBILLED', 'FIELD'],
     found.total_gaps?.flatMap(
       ({ stream, gaps }) =>
-        gaps?.map((one) => [stream, one.total, one.events, one.reason, one.field]) ?? [
+        gaps?.map((gap) => [stream, gap.total, gap.events, gap.reason, gap.field]) ?? [
           [stream, 'all', '?', 'not counted by 0.2.0'],
         ],
     ),

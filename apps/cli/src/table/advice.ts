@@ -25,7 +25,9 @@ export function notesOnTotal(table: TableFile<null>, rule: TotalRule): string[] 
 export function describeRollups(rule: TotalRule, rollups: readonly string[]): string {
   const names = rollups.join(', ');
   const zone = mainPeriod(rule)?.zone;
-  const hasOtherZone = rule.by.some((one) => one.kind === 'period' && one.every !== 'month' && one.zone !== zone);
+  const hasOtherZone = rule.by.some(
+    (grouping) => grouping.kind === 'period' && grouping.every !== 'month' && grouping.zone !== zone,
+  );
   if (!hasOtherZone) return `wrote ${names} too, which queries will use where they can`;
   return (
     `wrote ${names} too, but with --zone and --arrival, whole months may still be read from ${rule.name} itself: ` +
@@ -48,10 +50,11 @@ export function queryCommand({ tenant, table }: TablePlace, rule: TotalRule): st
   return shellCommand(['query', source, rule.name], { by: by.join() || undefined, window: mainPeriod(rule)?.every });
 }
 
-const groupedFields = ({ by }: TotalRule) => by.flatMap((one) => (one.kind === 'member' ? one.field : []));
+const groupedFields = ({ by }: TotalRule) =>
+  by.flatMap((grouping) => (grouping.kind === 'member' ? grouping.field : []));
 
 /** The period to which the range and the window of a query apply. */
 function mainPeriod({ by }: TotalRule) {
-  const periods = by.filter((one) => one.kind === 'period');
+  const periods = by.filter((grouping) => grouping.kind === 'period');
   return periods.find(({ field }) => field !== null) ?? periods[0];
 }

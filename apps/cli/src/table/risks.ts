@@ -29,7 +29,9 @@ export function findRisks({ requireId, idField, fold, written, rejects }: TableF
   const schema = JSON.parse(written.schema) as Schema | null;
   const requiredIds = requireId ? [writtenIdField(idField)].flat() : [];
   const filtered = new Set(fold.totals.flatMap(({ where }) => parseWhere(where ?? '{}').map(({ field }) => field)));
-  const optional = [...filtered].filter((one) => !requiredIds.includes(one) && !isRequired(schema, placeOf(one).path));
+  const optional = [...filtered].filter(
+    (field) => !requiredIds.includes(field) && !isRequired(schema, placeOf(field).path),
+  );
   return [
     ...(requireId ? [] : [OPTIONAL_ID]),
     ...(rejects === 'name_taken' ? [NAME_TAKEN] : []),

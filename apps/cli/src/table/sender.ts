@@ -28,7 +28,7 @@ export interface NewSender {
 }
 
 export function newSender(place: TablePlace, given: string): NewSender {
-  const format = SENDER_FORMATS.find((one) => one === given);
+  const format = SENDER_FORMATS.find((candidate) => candidate === given);
   if (format === undefined)
     throw usage(
       `--sender: must be one of ${SENDER_FORMATS.join(', ')}; RudderStack is segment, and a log shipper json`,

@@ -153,11 +153,13 @@ function parseTimeOption({ values }: Call, name: string): string | undefined {
 
 /** A query reads a bound without an offset in its total's zone. An entry is for all totals, so it uses UTC. */
 function assertOffsets({ where }: VoidRule, totals: readonly TotalRule[]): void {
-  const periods = totals.flatMap(({ by }) => by.filter((one) => one.kind === 'period'));
+  const periods = totals.flatMap(({ by }) => by.filter((grouping) => grouping.kind === 'period'));
   for (const { field, test, value } of parseWhere(where)) {
     if (test !== 'from' && test !== 'to') continue;
     if (readTimeBound(readJson(value))?.offsetMs !== null) continue;
-    const zoned = periods.find((one) => one.zone !== 'UTC' && isDeepStrictEqual(one.field?.path, placeOf(field).path));
+    const zoned = periods.find(
+      (grouping) => grouping.zone !== 'UTC' && isDeepStrictEqual(grouping.field?.path, placeOf(field).path),
+    );
     if (zoned === undefined) continue;
     const what = `a total reads ${JSON.stringify(field)} in ${zoned.zone}, but ${value} would be in UTC here`;
     throw usage(`--where: ${what}: give it an offset, as in 2026-03-04T00:00+01:00`);

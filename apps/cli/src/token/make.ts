@@ -64,7 +64,7 @@ function timeOf(text: string): string {
 }
 
 function listOf(option: string, text: string): string[] {
-  const names = text.split(',').map((one) => one.trim());
+  const names = text.split(',').map((name) => name.trim());
   if (names.includes('')) throw usage(`--${option}: a name in the list is empty`);
   return names;
 }

@@ -22,7 +22,7 @@ export function add(call: Call): void {
   const named = process.env['RELAY_WEBHOOKS_FILE'];
   const file = named || './webhooks.json';
   const others = existsSync(file) ? entriesIn(() => fileText(readFileSync(file)), `${file}: `, EXIT.failed) : [];
-  const existing = others.find((one) => one.stream === stream && one.name === name);
+  const existing = others.find((webhook) => webhook.stream === stream && webhook.name === name);
   if (existing !== undefined) {
     const order = existing.ordered === false ? UNORDERED : ORDERED;
     throw new Problem([`the webhook ${name} of ${stream} exists, and was not changed: edit ${file}`, order]);
@@ -32,7 +32,7 @@ export function add(call: Call): void {
   const isOrdered = format === undefined || call.flags.has('ordered');
   const forwarding = { as: format, api_version: apiVersion, ...(!isOrdered && { ordered: false }) };
   const entry = entryText(call, { name, stream, url, secret_file: secret, ...forwarding });
-  const all = [...others.map((one) => JSON.stringify(one)), entry];
+  const all = [...others.map((webhook) => JSON.stringify(webhook)), entry];
   const webhooks = entriesIn(() => `{"webhooks":[${all.join()}]}`, '', EXIT.usage);
   const notes = format === undefined ? [] : checkForwarding({ stream, format, apiVersion }, folderOfTables());
   if (format !== undefined) notes.push(...(isOrdered ? [ORDERED] : [UNORDERED, UNORDERED_HINT]));
@@ -48,7 +48,7 @@ export function add(call: Call): void {
   ];
   if (call.json) return sayJson({ stream, name, secret_file: secretFile, written, ...(notes.length > 0 && { notes }) });
   sayAll([
-    ...written.map((one) => `wrote ${one}`),
+    ...written.map((path) => `wrote ${path}`),
     `secret: give the receiver the line in ${secretFile}${format ? ", in place of the vendor's secret" : ''}`,
     ...notes,
     ...(stream.includes('.') ? [] : [`if ${stream} is a table, change the stream to TENANT.${stream} in ${file}`]),

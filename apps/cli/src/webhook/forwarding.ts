@@ -59,7 +59,7 @@ function findVendor(stream: string): SignedFormat | undefined {
   if (folder === undefined || name === null) return undefined;
   try {
     const sender = readTable({ folder, ...name }).sender as Members | undefined;
-    return SIGNED_FORMATS.find((one) => one === sender?.format);
+    return SIGNED_FORMATS.find((candidate) => candidate === sender?.format);
   } catch {
     return undefined;
   }
@@ -106,7 +106,7 @@ function findMismatch({ stream, format, apiVersion }: Forwarding, folder: string
   } catch (thrown) {
     return messageOf(thrown);
   }
-  const actual = SIGNED_FORMATS.find((one) => one === sender?.format);
+  const actual = SIGNED_FORMATS.find((candidate) => candidate === sender?.format);
   if (actual === undefined)
     return `the table has no sender that signs: use --payload, or a table with --sender ${format}`;
   if (actual !== format) return `the table's sender is ${actual}, not ${format}`;

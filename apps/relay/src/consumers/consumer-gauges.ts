@@ -95,13 +95,13 @@ class ConsumerGauges {
       for (const { kind } of consumers) counts[kind]++;
       // A series of zeros means a misspelt stream, but a split table may well have empty ones.
       const watched = consumers.filter(({ head, partitions }) => head > 0n || partitions === undefined);
-      shown = worstOf([...shown, ...watched.map((one) => seenAt(one, nowMs))]);
+      shown = worstOf([...shown, ...watched.map((consumer) => seenAt(consumer, nowMs))]);
       after = next;
     } while (after !== null);
     for (const [kind, count] of Object.entries(counts)) this.#count.set({ kind }, count);
     for (const [gauge, valueOf] of this.#gauges) {
       gauge.reset();
-      for (const one of shown) gauge.set({ stream: one.stream, consumer: one.name }, valueOf(one));
+      for (const consumer of shown) gauge.set({ stream: consumer.stream, consumer: consumer.name }, valueOf(consumer));
     }
   }
 }
@@ -125,12 +125,12 @@ function gaugesOfEach(metrics: Metrics): Shown[] {
     'consumer',
   ]);
   return [
-    [cursor, (one) => Number(one.cursor)],
-    [lag, (one) => Number(one.lag)],
-    [stalled, (one) => one.stalledMs / 1000],
-    [held, (one) => Number(one.holder !== null)],
-    [failed, (one) => one.failure?.attempts ?? 0],
-    [parked, (one) => one.parked.length],
+    [cursor, (consumer) => Number(consumer.cursor)],
+    [lag, (consumer) => Number(consumer.lag)],
+    [stalled, (consumer) => consumer.stalledMs / 1000],
+    [held, (consumer) => Number(consumer.holder !== null)],
+    [failed, (consumer) => consumer.failure?.attempts ?? 0],
+    [parked, (consumer) => consumer.parked.length],
   ];
 }
 
@@ -139,7 +139,7 @@ function seenAt(consumer: ConsumerStatus, nowMs: number): Seen {
 }
 
 function worstOf(all: readonly Seen[]): Seen[] {
-  const top = (by: (one: Seen) => number): Seen[] => all.toSorted((a, b) => by(b) - by(a)).slice(0, SHOWN_MAX);
+  const top = (by: (consumer: Seen) => number): Seen[] => all.toSorted((a, b) => by(b) - by(a)).slice(0, SHOWN_MAX);
   const withoutOps = all.filter(({ head }) => head === 0n).slice(0, SHOWN_MAX);
   return [...new Set([...top(({ stalledMs }) => stalledMs), ...top(({ parked }) => parked.length), ...withoutOps])];
 }

@@ -23,7 +23,7 @@ export function overwritingAll(log: OpStore, stores: readonly (Store | null)[], 
     ...log,
     async overwriteRemoved(erased) {
       const obstacles = await Promise.all(stores.map((store) => overwrite(store, erased)));
-      return obstacles.filter((one) => one !== null).join('; ') || null;
+      return obstacles.filter((obstacle) => obstacle !== null).join('; ') || null;
     },
   };
 }

@@ -230,7 +230,7 @@ export const repeatCases: readonly BrokerCase[] = [
       // The first publish of a process may take longer.
       await store(broker, '1');
       await store(other, '2');
-      const outcomes = await Promise.all([broker, other, broker].map((one) => publish(one, 'a', 'key')));
+      const outcomes = await Promise.all([broker, other, broker].map((client) => publish(client, 'a', 'key')));
       deepEqual(outcomes.map(({ kind }) => kind).sort(), ['duplicate', 'duplicate', 'stored']);
       expectTexts(await take(worker), '1', '2', 'a');
     },

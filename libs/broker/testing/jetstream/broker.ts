@@ -69,7 +69,7 @@ export class SpecBroker implements BrokerHarness {
   }
 
   hasLogged(message: string): boolean {
-    return this.log.some((one) => one.message === message);
+    return this.log.some((line) => line.message === message);
   }
 
   pass(ms: number): Promise<void> {
@@ -145,10 +145,10 @@ export class Publishing {
 
   async run(count: number, together = 16): Promise<void> {
     let next = 0;
-    const one = async () => {
+    const publishOne = async () => {
       while (next < count) await this.#untilStored(`${next++}`);
     };
-    await Promise.all(Array.from({ length: together }, one));
+    await Promise.all(Array.from({ length: together }, publishOne));
   }
 
   async #untilStored(text: string): Promise<void> {

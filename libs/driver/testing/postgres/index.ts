@@ -10,15 +10,15 @@ interface Closable {
 const opened = new Set<Closable>();
 
 /** Closes it after the test, even if the test fails before it does so itself: what listens would reconnect forever. */
-export function closeAfterTest<T extends Closable>(one: T): T {
-  opened.add(one);
-  return one;
+export function closeAfterTest<T extends Closable>(closable: T): T {
+  opened.add(closable);
+  return closable;
 }
 
 afterEach(async () => {
   const left = [...opened];
   opened.clear();
-  await Promise.all(left.map((one) => one.close()));
+  await Promise.all(left.map((closable) => closable.close()));
 });
 
 /** Resolves when commits wait for the standby of this name; with '', for none. */

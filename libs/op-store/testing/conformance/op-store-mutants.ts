@@ -503,7 +503,7 @@ const erasingMutants: OpStoreMutants = {
   },
   'forgets-followers-on-erase': class extends MemoryOpStore {
     override async erase(stream: string): Promise<bigint> {
-      const kept = this.log.journal.filter((one) => one !== stream);
+      const kept = this.log.journal.filter((name) => name !== stream);
       this.log.journal.splice(0, this.log.journal.length, ...kept);
       return super.erase(stream);
     }

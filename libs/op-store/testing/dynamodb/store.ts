@@ -225,7 +225,7 @@ export function conformsInDynamodb(options: Partial<DynamoOpStoreOptions> = {}):
   const dynamodbTest = serverTests('dynamodb');
   // With rounds of one op these are refused as too large.
   const refused = options.maxOpsPerRound === 1 ? conditionalBatchCases : [];
-  for (const { title, run } of opStoreConformance.filter((one) => !refused.includes(one)))
+  for (const { title, run } of opStoreConformance.filter((testCase) => !refused.includes(testCase)))
     dynamodbTest(
       title,
       async ({ endpoint }) => {

@@ -300,7 +300,9 @@ class IgnoresLte extends MemoryViews {
 class MeetsAnyCondition extends MemoryViews {
   protected override isMeant(document: Document, where: Where): boolean {
     const ofOneField = new Set(where.map(({ field }) => field)).size < 2;
-    return ofOneField ? super.isMeant(document, where) : where.some((one) => super.isMeant(document, [one]));
+    return ofOneField
+      ? super.isMeant(document, where)
+      : where.some((condition) => super.isMeant(document, [condition]));
   }
 }
 

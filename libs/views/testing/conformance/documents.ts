@@ -343,8 +343,8 @@ export const refusalCases: readonly ConformanceCase<ViewsHarness>[] = [
         add(LONE),
         remove(LONE),
       ];
-      for (const one of bad) {
-        await rejects(views.apply(STREAM, EPOCH, [change({ id: 'before' }), one]), names('invalid', one));
+      for (const invalid of bad) {
+        await rejects(views.apply(STREAM, EPOCH, [change({ id: 'before' }), invalid]), names('invalid', invalid));
       }
       const good = change({ id: 'before' });
       const refusal = await views.apply(STREAM, EPOCH, [good, ...bad]).catch((thrown: RefusedChanges) => thrown);

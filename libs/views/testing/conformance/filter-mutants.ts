@@ -5,7 +5,10 @@ import type { Mutants } from './harness.ts';
 
 class TakesPointersForNames extends MemoryViews {
   protected override isMeant(document: Document, where: Where): boolean {
-    const named = where.map((one) => ({ ...one, field: one.field.replace(/^\/(.*)/, (_, rest: string) => rest) }));
+    const named = where.map((condition) => ({
+      ...condition,
+      field: condition.field.replace(/^\/(.*)/, (_, rest: string) => rest),
+    }));
     return super.isMeant(document, named);
   }
 }
@@ -19,7 +22,7 @@ class TakesEveryBodyForARecord extends MemoryViews {
 
 class MeetsBoundsApart extends MemoryViews {
   protected override isMeant(document: Document, where: Where): boolean {
-    return where.every((one) => super.isMeant(document, [one]));
+    return where.every((condition) => super.isMeant(document, [condition]));
   }
 }
 
@@ -29,7 +32,9 @@ abstract class Misreads extends MemoryViews {
 
   protected override isMeant(document: Document, where: Where): boolean {
     const fields = [...document.fields].map(([name, { shape, members }]) => {
-      const misread = [...members].map(([tag, one]) => [tag, { ...one, value: this.misread(one.value) }] as const);
+      const misread = [...members].map(
+        ([tag, member]) => [tag, { ...member, value: this.misread(member.value) }] as const,
+      );
       return [name, { shape, members: new Map(misread) }] as const;
     });
     return super.isMeant({ ...document, fields: new Map(fields) }, where);

@@ -169,19 +169,19 @@ class IgnoresTheMarksLimit extends MemoryViews {
 class ListsBuilds extends MemoryViews {
   override async marks(after: string | null, limit: number): Promise<readonly ViewState[]> {
     const shown = await super.marks(after, limit);
-    return shown.map((one) => ({ ...one, mark: one.build ?? one.mark }));
+    return shown.map((state) => ({ ...state, mark: state.build ?? state.mark }));
   }
 }
 
 class HidesBuilds extends MemoryViews {
   override async marksOf(streams: readonly string[]): Promise<readonly ViewState[]> {
-    return (await super.marksOf(streams)).map((one) => ({ ...one, build: null }));
+    return (await super.marksOf(streams)).map((state) => ({ ...state, build: null }));
   }
 }
 
 class HidesRetiredRows extends MemoryViews {
   protected override standings(streams: readonly string[]): ViewState[] {
-    return super.standings(streams).map((one) => ({ ...one, mayHaveRetiredRows: false }));
+    return super.standings(streams).map((state) => ({ ...state, mayHaveRetiredRows: false }));
   }
 }
 
