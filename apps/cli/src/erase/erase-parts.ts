@@ -205,7 +205,7 @@ export async function eraseView(
   onOldBytes: OnOldBytes,
 ): Promise<void> {
   const route = `${streamRoute(stream)}?through=${through}`;
-  const stall = new ProgressTimeout(
+  const timeout = new ProgressTimeout(
     'the fold-worker has not folded the ops that came after the erasure: see tidemark fold status',
   );
   for (let deleted = 0, overwrites = 0; ;) {
@@ -214,9 +214,9 @@ export async function eraseView(
     if (not_overwritten !== undefined && ++overwrites === OVERWRITES_MAX) return onOldBytes(not_overwritten);
     deleted += rows;
     report(`${stream}: ${deleted} rows of documents deleted`);
-    if (rows > 0) stall.moved();
+    if (rows > 0) timeout.moved();
     else await sleep(POLL_MS);
-    stall.check();
+    timeout.check();
   }
 }
 

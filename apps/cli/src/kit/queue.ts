@@ -15,7 +15,7 @@ const SKEW_MS = 1000;
 export async function waitForQueue(api: Api, tenant: string, report: Progress): Promise<boolean> {
   const relay = retrying(api);
   const startedMs = performance.now();
-  const stall = new ProgressTimeout(`the queue of tenant ${tenant} is not draining: see tidemark doctor`);
+  const timeout = new ProgressTimeout(`the queue of tenant ${tenant} is not draining: see tidemark doctor`);
   for (let fewest = Infinity, earliestMs = -Infinity; ; await sleep(POLL_MS)) {
     const requestedMs = performance.now();
     const response = await relay.send('GET', `/v1/intake/${segment(tenant)}`);
@@ -26,10 +26,10 @@ export async function waitForQueue(api: Api, tenant: string, report: Progress): 
     const queuedAtMs = queued.oldest_ms > 0 ? requestedMs - queued.oldest_ms : startedMs;
     if (queued.pending === 0 || queuedAtMs > startedMs + SKEW_MS) return true;
     report(`waiting for ${queued.pending} queued events of tenant ${tenant}`);
-    if (Number(queued.pending) >= fewest && queuedAtMs < earliestMs + SKEW_MS) stall.check();
+    if (Number(queued.pending) >= fewest && queuedAtMs < earliestMs + SKEW_MS) timeout.check();
     else {
       [fewest, earliestMs] = [Number(queued.pending), queuedAtMs];
-      stall.moved();
+      timeout.moved();
     }
   }
 }

@@ -24,7 +24,7 @@ export async function* readToHead(
   stream: string,
   { since, head, limit = PAGE_OPS, onDeleted }: ReadOptions,
 ): AsyncGenerator<{ readonly ops: Read<PulledOps>['ops']; readonly next: bigint }> {
-  const stall = new ProgressTimeout(`${stream} cannot be read through seq ${head}: see tidemark doctor`);
+  const timeout = new ProgressTimeout(`${stream} cannot be read through seq ${head}: see tidemark doctor`);
   let cursor = since;
   while (cursor < head) {
     const response = await relay.send('GET', `/streams/${segment(stream)}/ops?since=${cursor}&limit=${limit}`);
@@ -40,9 +40,9 @@ export async function* readToHead(
     const next = BigInt(page.next);
     yield { ops: page.ops, next };
     if (next === cursor) {
-      stall.check();
+      timeout.check();
       await sleep(POLL_MS);
-    } else stall.moved();
+    } else timeout.moved();
     cursor = next;
   }
 }

@@ -9,15 +9,15 @@ import { type Progress, withProgress } from '../kit/terminal.ts';
 const REBUILD_POLL_MS = 200;
 
 /** Pauses briefly, and then while a rebuild of the stream runs and is not held back. Returns whether one did. */
-export function waitForRebuild(fold: Api, stream: string, stall: ProgressTimeout): Promise<boolean> {
+export function waitForRebuild(fold: Api, stream: string, timeout: ProgressTimeout): Promise<boolean> {
   return withProgress(async (report) => {
     for (let highest = -1n; ;) {
-      stall.check();
+      timeout.check();
       await sleep(REBUILD_POLL_MS);
       const { build } = await fold.request<Watermark>('GET', `${streamRoute(stream)}/watermark`);
       if (!build || build.lacking_ops) return highest >= 0n;
       report(`waiting for the rebuild: ${stream} is counted through ${build.folded_through}`);
-      if (BigInt(build.folded_through) > highest) stall.moved();
+      if (BigInt(build.folded_through) > highest) timeout.moved();
       highest = BigInt(build.folded_through);
     }
   });
@@ -26,9 +26,9 @@ export function waitForRebuild(fold: Api, stream: string, stall: ProgressTimeout
 /** Returns the sum of the watermarks. Under load the heads keep moving, so `head` means those at the first request. */
 export async function waitForFold(fold: Api, stream: string, head: bigint | 'head', report: Progress): Promise<bigint> {
   const goal = head === 'head' ? 'its heads' : `seq ${head}`;
-  const stall = new ProgressTimeout(`the fold of ${stream} does not advance to ${goal}: see tidemark fold status`);
+  const timeout = new ProgressTimeout(`the fold of ${stream} does not advance to ${goal}: see tidemark fold status`);
   let heads = head === 'head' ? undefined : [head];
-  for (let highest = 0n; ; stall.check()) {
+  for (let highest = 0n; ; timeout.check()) {
     const response = await fold.send('GET', `${streamRoute(stream)}/watermark?min_seq=${head}&wait=2`);
     if (response.status !== 200 && response.status !== 504) throw fold.refusal(response);
     const body = fold.jsonOf<NotFolded>(response);
@@ -40,7 +40,7 @@ export async function waitForFold(fold: Api, stream: string, head: bigint | 'hea
     const through = sum(heads.map((seq, at) => lowest(seq, marks[at] ?? 0n)));
     if (through === sum(heads)) return sum(marks);
     report(`waiting for the fold: ${stream} is folded through ${through} of ${sum(heads)}`);
-    if (through > highest) stall.moved();
+    if (through > highest) timeout.moved();
     highest = through;
   }
 }
