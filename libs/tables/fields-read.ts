@@ -1,11 +1,11 @@
-import { parseWhere, placeOf } from '@tidemark/views';
+import { parseWhere, parseFieldPath } from '@tidemark/views';
 import type { RecordField } from '@tidemark/wire';
 import { measuredFields } from './aggregates.ts';
 import type { TotalRule } from './fold-rules.ts';
 
 /** The fields that decide what an event adds to the total. */
 export function fieldsReadBy(total: TotalRule): RecordField[] {
-  const tested = parseWhere(total.where ?? '{}').map((condition) => placeOf(condition.field));
+  const tested = parseWhere(total.where ?? '{}').map((condition) => parseFieldPath(condition.field));
   return [...tested, ...total.by.flatMap((grouping) => grouping.field ?? []), ...measuredFields(total)];
 }
 

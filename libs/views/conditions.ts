@@ -59,7 +59,7 @@ export function demandsOf(where: Where): readonly Demand[] {
   const known = prepared.get(where);
   if (known !== undefined) return known;
   const demands = [...new Set(where.map(({ field }) => field))].map((name) => ({
-    place: placeOf(name),
+    place: parseFieldPath(name),
     tests: where.filter(({ field }) => field === name).map(testOf),
   }));
   prepared.set(where, demands);
@@ -67,7 +67,7 @@ export function demandsOf(where: Where): readonly Demand[] {
 }
 
 /** A text that is not a JSON pointer is the name of a member. */
-export const placeOf = (name: string): RecordField => parseField(name) ?? memberField(name);
+export const parseFieldPath = (name: string): RecordField => parseField(name) ?? memberField(name);
 
 function testOf({ test, value }: Condition): Test {
   const given = storedJson(value);

@@ -1,4 +1,4 @@
-export { mistypedInRecord, placeOf, recordMeets, storedJson, valuesInRecord } from './conditions.ts';
+export { mistypedInRecord, parseFieldPath, recordMeets, storedJson, valuesInRecord } from './conditions.ts';
 export { awaitsTimeline, noteLogEnd, noteLostCommits } from './lost-commits.ts';
 export * from './port.ts';
 export { readInParts } from './reading.ts';

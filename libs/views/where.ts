@@ -1,6 +1,6 @@
 import { Fault, asFault } from '@tidemark/kernel';
 import { JsonNumber, JsonObject, type JsonValue, readJson, writeJson } from '@tidemark/wire';
-import { type Demand, demandsOf, isMet, placeOf } from './conditions.ts';
+import { type Demand, demandsOf, isMet, parseFieldPath } from './conditions.ts';
 import type { Condition, Where } from './port.ts';
 import { compareScalars, isScalar } from './scalars.ts';
 
@@ -41,7 +41,7 @@ function conditionsOn(field: string, value: JsonValue): readonly Condition[] {
   return [...value.members].map(([name, bound]) => {
     const test = TESTS.find((candidate) => candidate === name);
     if (test !== undefined) return { field, test, value: scalarText(field, bound) };
-    const outer = field === 'body' ? [] : placeOf(field).path;
+    const outer = field === 'body' ? [] : parseFieldPath(field).path;
     const fix = `a field of a record is named like ${JSON.stringify(spellingOf([...outer, name]))}`;
     throw refused(`${JSON.stringify(name)} is not one of ${TESTS.join(', ')}; ${fix}`);
   });

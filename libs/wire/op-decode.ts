@@ -181,7 +181,7 @@ class OpDraft {
     const start = scan.at;
     const blanks = scan.blanks;
     const key = scan.key();
-    const place = this.#placeOf(key);
+    const place = this.#memberIndex(key);
     if (place !== undefined) return place;
     scan.skip();
     this.#keep(key, scan.text.slice(start, scan.at), scan.blanks === blanks);
@@ -194,7 +194,7 @@ class OpDraft {
   }
 
   /** Members nearly always come in order, and a comparison is cheaper than a hash lookup. */
-  #placeOf(key: string): number | undefined {
+  #memberIndex(key: string): number | undefined {
     let place = this.#expected;
     if (key !== NAMES[place] && key !== NAMES[++place]) return PLACES.get(key);
     this.#expected = place + 1;

@@ -14,7 +14,7 @@ type Parked = Read<ParkedBatch> & { readonly of: Consumer };
 
 export const CONSUMERS = list<ConsumerStatus>('relay', '/v1/consumers', 'consumers', 'name');
 
-const placeOf = ({ stream, name }: Consumer): string => path`/v1/streams/${stream}/consumers/${name}`;
+const consumerUrl = ({ stream, name }: Consumer): string => path`/v1/streams/${stream}/consumers/${name}`;
 const useAdmin = ({ stream }: Consumer): boolean => useRight('admin', topicOf(stream)?.tenant ?? null, stream);
 
 export function Consumers() {
@@ -42,7 +42,7 @@ function Lists({ page: { items, next }, isFirst }: { page: Page<Consumer>; isFir
         <Table
           rows={items}
           columns={COLUMNS}
-          keyOf={placeOf}
+          keyOf={consumerUrl}
           empty={next === null ? 'There are no consumers and no webhooks.' : 'Nothing so far.'}
         />
         {(!isFirst || next !== null) && (
@@ -54,7 +54,12 @@ function Lists({ page: { items, next }, isFirst }: { page: Page<Consumer>; isFir
       </Card>
       {parked.length > 0 && (
         <Card title="Parked batches">
-          <Table rows={parked} columns={PARKED_COLUMNS} keyOf={({ of, last }) => `${placeOf(of)}/${last}`} empty="" />
+          <Table
+            rows={parked}
+            columns={PARKED_COLUMNS}
+            keyOf={({ of, last }) => `${consumerUrl(of)}/${last}`}
+            empty=""
+          />
         </Card>
       )}
     </>
@@ -124,7 +129,7 @@ function moveOf(consumer: Consumer, cursor: bigint): Change {
     what: `${name} of ${stream} from ${consumer.cursor} to ${cursor}`,
     effect: `${ops} Its lease ends.`,
     async run() {
-      await exchange('POST', 'relay', `${placeOf(consumer)}/move`, { body: `{"cursor":${cursor}}` });
+      await exchange('POST', 'relay', `${consumerUrl(consumer)}/move`, { body: `{"cursor":${cursor}}` });
       return `The cursor of ${name} was set to ${cursor}.`;
     },
   };
@@ -144,7 +149,7 @@ const PARKED_COLUMNS: Column<Parked>[] = [
 
 function BatchButtons({ batch: { of, last } }: { batch: Parked }) {
   if (!useAdmin(of)) return null;
-  const place = `${placeOf(of)}/parked/${last}`;
+  const place = `${consumerUrl(of)}/parked/${last}`;
   const what = `batch ${last} of ${of.name} of ${of.stream}`;
   const retry: Change = {
     verb: 'Retry',

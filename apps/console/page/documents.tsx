@@ -22,10 +22,10 @@ export function Documents({ stream, chosen }: { stream: string; chosen: string |
     () => get<Kinds>('fold-worker', path`/v1/streams/${stream}/documents`),
   );
   const kinds = listed.value?.kinds ?? [];
-  const placeOf = (kind: string) => path`#/streams/${stream}/documents/${kind}`;
+  const kindUrl = (kind: string) => path`#/streams/${stream}/documents/${kind}`;
   const first = kinds.find((kind) => kind === topicOf(stream)?.table) ?? kinds[0];
   // The address that is shared must name the kind.
-  if (chosen === undefined && first !== undefined) location.replace(placeOf(first));
+  if (chosen === undefined && first !== undefined) location.replace(kindUrl(first));
   if (chosen === undefined)
     return (
       <Card>
@@ -42,7 +42,7 @@ export function Documents({ stream, chosen }: { stream: string; chosen: string |
     <>
       <nav class="chips" aria-label="Kinds">
         {[...new Set([...kinds, chosen])].map((kind) => (
-          <a class="button" href={placeOf(kind)} aria-current={kind === chosen && 'page'}>
+          <a class="button" href={kindUrl(kind)} aria-current={kind === chosen && 'page'}>
             <Text of={kind} max={60} />
           </a>
         ))}
@@ -63,7 +63,7 @@ function Kind({ stream, kind }: { stream: string; kind: string }) {
     wanted === '' ? null : ({ id, fields }) => `${id}\n${jsonText(fields)}`.toLowerCase().includes(wanted);
   const key = jsonText([text, after]);
   const found = useDocuments(stream, () => search(source, after, matches, READ_AT_ONCE), key);
-  const placeOf = (id: string) => path`#/streams/${stream}/documents/${kind}/${id}`;
+  const documentUrl = (id: string) => path`#/streams/${stream}/documents/${kind}/${id}`;
   return (
     <>
       <Go
@@ -79,11 +79,11 @@ function Kind({ stream, kind }: { stream: string; kind: string }) {
             <>
               <header>
                 <Count key={key} found={value} source={source} matches={matches} isNarrowed={text !== ''} />
-                {matches && <SameId stream={stream} kind={kind} id={text} to={placeOf(text)} />}
+                {matches && <SameId stream={stream} kind={kind} id={text} to={documentUrl(text)} />}
               </header>
               <Warning of={value.warning} />
               {value.items.length > 0 ? (
-                <Grid found={value} placeOf={placeOf} />
+                <Grid found={value} placeOf={documentUrl} />
               ) : (
                 <Nothing found={value} isSearch={matches !== null} />
               )}
@@ -166,7 +166,7 @@ function firstRow({ items }: Found<Document>): number {
   return Number.isInteger(row) && row > 0 && row < items.length ? row : 0;
 }
 
-function Grid({ found, placeOf }: { found: Found<Document>; placeOf: (id: string) => string }) {
+function Grid({ found, placeOf: documentUrl }: { found: Found<Document>; placeOf: (id: string) => string }) {
   const { members, omitted } = useMemo(() => columnsOf(found.items.map(({ fields }) => recordOf(fields))), [found]);
   const cellOf = ({ fields }: Document, member: Member) => valueAt(recordOf(fields), member);
   // To sort a part of the list would show a wrong first row.
@@ -208,7 +208,7 @@ function Grid({ found, placeOf }: { found: Found<Document>; placeOf: (id: string
             {rows.map((row) => (
               <tr key={row.id}>
                 <td>
-                  <Link to={placeOf(row.id)} text={row.id} />
+                  <Link to={documentUrl(row.id)} text={row.id} />
                 </td>
                 {columns.map(({ member, kind }) => (
                   <td class={kind}>

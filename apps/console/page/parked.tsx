@@ -65,8 +65,8 @@ function Choice<Item>(props: {
   const [[view = '', chosen], from] = [route().parts, route().query.get('from')];
   const all = useLoad(() => whole(source, from), from ?? '', 5000);
   const some = all.value?.items.filter((item) => countOf(item) !== '0') ?? [];
-  const placeOf = (name: string) => withQuery(path`#/${view}/${name}`, { from });
-  if (!chosen && some[0] !== undefined) location.replace(placeOf(source.key(some[0])));
+  const itemUrl = (name: string) => withQuery(path`#/${view}/${name}`, { from });
+  if (!chosen && some[0] !== undefined) location.replace(itemUrl(source.key(some[0])));
   return (
     <>
       <div class="spread">
@@ -75,7 +75,7 @@ function Choice<Item>(props: {
             <a
               class="button"
               key={source.key(item)}
-              href={placeOf(source.key(item))}
+              href={itemUrl(source.key(item))}
               aria-current={source.key(item) === chosen && 'page'}
             >
               <Text of={source.key(item)} max={60} />
@@ -88,7 +88,7 @@ function Choice<Item>(props: {
             </a>
           )}
         </nav>
-        <Go label={label} name="chosen" to={placeOf} />
+        <Go label={label} name="chosen" to={itemUrl} />
       </div>
       {chosen ? (
         children(chosen)

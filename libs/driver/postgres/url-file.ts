@@ -15,7 +15,7 @@ export function followUrlFile(file: string, first: PostgresAddress, warn: (messa
   return () => {
     try {
       const now = parseAddress(secretText(fileText(readFileSync(file))).trim());
-      if (placeOf(now) !== placeOf(first))
+      if (addressKey(now) !== addressKey(first))
         throw new Error('it names another server, database, schema or encryption, which needs a restart');
       [url, lastProblem] = [now.url, ''];
     } catch (thrown) {
@@ -27,6 +27,6 @@ export function followUrlFile(file: string, first: PostgresAddress, warn: (messa
   };
 }
 
-function placeOf({ where, searchPath, mode, rootCert, bindsChannel, beginsWithTls }: PostgresAddress): string {
+function addressKey({ where, searchPath, mode, rootCert, bindsChannel, beginsWithTls }: PostgresAddress): string {
   return JSON.stringify([where, searchPath, mode, rootCert, bindsChannel, beginsWithTls]);
 }

@@ -1,4 +1,4 @@
-import { type Where, parseWhere, placeOf, recordMeets } from '@tidemark/views';
+import { type Where, parseWhere, parseFieldPath, recordMeets } from '@tidemark/views';
 import { JsonNumber, type JsonValue, type QueryScope, findIn, readJson } from '@tidemark/wire';
 import { shortestSpelling } from '../totals/decimal.ts';
 import { keyOf } from '../totals/group-id.ts';
@@ -90,7 +90,7 @@ const parseBound = (time: string | undefined, open: number): number => (time ===
 
 /** Returns null unless the field is there once, as a number, a boolean or a string that is not empty. */
 function plainValueAt(record: JsonValue, field: string): JsonValue {
-  const found = findIn(record, placeOf(field));
+  const found = findIn(record, parseFieldPath(field));
   if (found.kind !== 'value' || found.value === '') return null;
   return typeof found.value !== 'object' || found.value instanceof JsonNumber ? found.value : null;
 }

@@ -43,7 +43,7 @@ export class Team {
   }
 
   owns(stream: string): boolean {
-    return placeOf(stream, this.#others.length + 1) === this.#place;
+    return workerIndex(stream, this.#others.length + 1) === this.#place;
   }
 
   /** Call this when the rules of tables have changed. */
@@ -108,7 +108,7 @@ const FROM_LAST_NUMBER = /(?<!\d)\d+\D*$/;
  * before is scattered, or a number that is in an id twice would cancel itself. Workers of all releases must agree on
  * it.
  */
-export function placeOf(name: string, workers: number): number {
+export function workerIndex(name: string, workers: number): number {
   // Without the count, the partitions of a table end in a running number.
   const stream = withoutPartitionCount(name);
   const first = Math.max(0, stream.search(FROM_LAST_NUMBER));

@@ -10,7 +10,7 @@ import { FoldOperator } from '../operator/fold-operator.ts';
 import type { FoldWorkerOptions } from './fold-worker.ts';
 import { eventReducer } from '../reducers/event-reducer.ts';
 import { NO_METRICS } from '../report.ts';
-import { placeOf } from './team.ts';
+import { workerIndex } from './team.ts';
 import { REVISIONS, Rig, anEvent } from '../testing/rig.ts';
 import { MemoryTables, PER_CUSTOMER, aRide, bodyOfRides, range, replacing, shownTotals } from '../testing/totals.ts';
 import { emptyWatermark } from '../watermark/watermark.ts';
@@ -18,7 +18,7 @@ import { emptyWatermark } from '../watermark/watermark.ts';
 const LEASE_MS = 3000;
 const STREAMS = range(1, 24).map((nth) => `${nth}.events`);
 /** This stream belongs to the worker with the higher id of two. */
-const OF_SECOND = STREAMS.find((stream) => placeOf(stream, 2) === 1)!;
+const OF_SECOND = STREAMS.find((stream) => workerIndex(stream, 2) === 1)!;
 
 let rig: Rig;
 let roster: MemoryRoster;
@@ -95,13 +95,13 @@ describe('FLD-11: workers that divide the streams', () => {
   it.each(['shopN.ordersN', 'N.N', 'tN.events', '0.room-N', 'tN.orders_v2', '0.N0'])('share ids like %s', (form) => {
     const streams = range(1, 200).map((nth) => form.replaceAll('N', String(nth)));
     for (const count of [2, 3, 4]) {
-      const parts = [...Map.groupBy(streams, (stream) => placeOf(stream, count)).values()];
+      const parts = [...Map.groupBy(streams, (stream) => workerIndex(stream, count)).values()];
       expect(Math.max(...parts.map(({ length }) => length))).toBeLessThanOrEqual((1.5 * streams.length) / count);
     }
   });
 
   it.each([4, 16, 64])('divide %i partitions evenly among four', (count) => {
-    const places = range(1, count).map((nth) => placeOf(`0.calls~${nth}of${count}`, 4));
+    const places = range(1, count).map((nth) => workerIndex(`0.calls~${nth}of${count}`, 4));
     for (const { length } of Map.groupBy(places, String).values())
       expect(length).toBeLessThanOrEqual((1.25 * count) / 4);
   });

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import type { Clock } from '@tidemark/kernel';
 import type { FilterState, SequencedOp } from '@tidemark/op-store';
-import { placeOf, recordMeets, storedJson, valuesInRecord, type Where } from '@tidemark/views';
+import { parseFieldPath, recordMeets, storedJson, valuesInRecord, type Where } from '@tidemark/views';
 import type { JsonValue } from '@tidemark/wire';
 import { AHEAD_MS, BATCH_OPS_MAX, type BatchLog, type WebhookPage, type Range } from './batch.ts';
 
@@ -100,6 +100,6 @@ export function isExcepted({ op }: SequencedOp, except: readonly Where[] | undef
 /** True if the record has the field, with a type that the condition can match. A time may have either type. */
 function hasField(record: JsonValue, { field, test, value }: Where[number]): boolean {
   const type = storedJson(value)?.constructor;
-  const values = valuesInRecord(record, placeOf(field)).flat();
+  const values = valuesInRecord(record, parseFieldPath(field)).flat();
   return values.some((found) => test === 'from' || test === 'to' || found?.constructor === type);
 }

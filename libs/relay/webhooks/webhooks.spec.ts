@@ -4,7 +4,7 @@ import { Fault } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { Layouts } from '@tidemark/op-store';
 import { MemoryConsumerStore, MemoryOpStore, someOps, writeLayout } from '@tidemark/op-store/testing';
-import { parseWhere, placeOf } from '@tidemark/views';
+import { parseWhere, parseFieldPath } from '@tidemark/views';
 import type { Op } from '@tidemark/wire';
 import { Consumers } from '../consumers/consumers.ts';
 import { TableConsumers } from '../consumers/table-consumers.ts';
@@ -290,8 +290,8 @@ interface Members {
 function entry({ name = 'crm', batch = 100, park_on = [], payload, headers, where }: Members = {}): Webhook {
   const plain = { ...CRM, name, parkOn: park_on, where: where && parseWhere(JSON.stringify(where)) };
   if (payload === undefined) return { ...plain, limits: { ...LIMITS, ops: batch } };
-  const field = payload === '' ? { text: '', path: [] } : placeOf(payload);
-  const fields = headers ? { 'X-Topic': placeOf(headers['X-Topic']) } : {};
+  const field = payload === '' ? { text: '', path: [] } : parseFieldPath(payload);
+  const fields = headers ? { 'X-Topic': parseFieldPath(headers['X-Topic']) } : {};
   return { ...plain, limits: { ...LIMITS, ops: 1 }, payload: { field, headers: fields } };
 }
 

@@ -2,7 +2,7 @@ import { fileURLToPath } from 'node:url';
 import { z } from 'zod';
 import type { Settings, SettingsRule, SettingsShape } from './settings.ts';
 
-function placeOf(text: string) {
+function parseArchiveUrl(text: string) {
   const [, bucket, prefix = ''] = /^s3:\/\/([a-z0-9][a-z0-9.-]{2,62})((?:\/\w[\w.=-]*)*)\/?$/.exec(text) ?? [];
   if (bucket !== undefined) return { kind: 's3', bucket, prefix: `${prefix}/`.slice(1) } as const;
   try {
@@ -16,7 +16,7 @@ function placeOf(text: string) {
 export const archiveSettings = {
   TIDEMARK_ARCHIVE: z
     .string()
-    .refine((text) => placeOf(text) !== null, 'must be file:///absolute/path or s3://bucket/prefix')
+    .refine((text) => parseArchiveUrl(text) !== null, 'must be file:///absolute/path or s3://bucket/prefix')
     .optional()
     .describe(
       'where relay and fold-worker find old ops: `file:///path` or ' +
@@ -37,6 +37,6 @@ export const archiveRule: SettingsRule = (given) => {
 /** The options of the archive's adapter, or null if there is no archive. */
 export function archivePlace(settings: Settings<typeof archiveSettings> & { readonly AWS_REGION: string | undefined }) {
   const { TIDEMARK_ARCHIVE = '', TIDEMARK_ARCHIVE_ENDPOINT: endpoint, AWS_REGION } = settings;
-  const place = placeOf(TIDEMARK_ARCHIVE);
+  const place = parseArchiveUrl(TIDEMARK_ARCHIVE);
   return place?.kind === 's3' ? { ...place, endpoint, region: AWS_REGION ?? (endpoint && 'us-east-1') } : place;
 }

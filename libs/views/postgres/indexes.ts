@@ -1,6 +1,6 @@
 import { type PostgresConnection, changeOnce, sessionOf, setTimeouts } from '@tidemark/driver/postgres';
 import pg, { type PoolClient } from 'pg';
-import { BODY, placeOf } from '../conditions.ts';
+import { BODY, parseFieldPath } from '../conditions.ts';
 import { INDEX_PREFIX, KEY_CHARACTERS, byName } from '../lookups.ts';
 import type { FieldIndex } from '../port.ts';
 import type { Scalar } from '../scalars.ts';
@@ -49,7 +49,7 @@ const KEYED_NAMES_BYTES_MAX = 2000;
 
 /** What a cell is found by. A counter shows the sum of its cells. */
 export function keyOf({ field }: FieldIndex): string {
-  const path = placeOf(field).path.map((step) => pg.escapeLiteral(step));
+  const path = parseFieldPath(field).path.map((step) => pg.escapeLiteral(step));
   const isLong = `octet_length(stream) + octet_length(id) > ${KEYED_NAMES_BYTES_MAX}`;
   return `(CASE WHEN shape = 'counter' OR ${isLong} THEN ${UNSURE} ELSE coalesce(
     CASE WHEN field = ${pg.escapeLiteral(field)} THEN view_key(value, '{}') END,

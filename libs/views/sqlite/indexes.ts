@@ -1,6 +1,6 @@
 import type { Handle } from '@tidemark/driver/sqlite';
 import { JsonNumber } from '@tidemark/wire';
-import { BODY, placeOf } from '../conditions.ts';
+import { BODY, parseFieldPath } from '../conditions.ts';
 import { INDEX_PREFIX, KEY_CHARACTERS, type KeyRange, byName } from '../lookups.ts';
 import type { FieldIndex } from '../port.ts';
 import { type Scalar, compareScalars } from '../scalars.ts';
@@ -33,7 +33,7 @@ export const cellsOf = ({ kind, field }: FieldIndex): string =>
 
 /** What a cell is found by. SQLite ends texts and names at U+0000, and a counter shows the sum of its cells. */
 export function keyOf({ field }: FieldIndex): string {
-  const paths = pathsOf(placeOf(field).path);
+  const paths = pathsOf(parseFieldPath(field).path);
   const inRecord = paths === null ? UNSURE : `coalesce(${paths.map(keyAt).join(', ')}, NULL)`;
   return `CASE WHEN shape = 'counter' OR instr(value, '\\u0000') OR NOT json_valid(value) THEN ${UNSURE} ELSE coalesce(
     CASE WHEN field = ${quoted(field)} THEN ${keyAt('$')} END,

@@ -96,7 +96,7 @@ const holeText = ({ from, to, first_seen_ms }: Read<Hole>): string =>
 const parkedOf = (api: Api, stream: string) => api.list<ParkedOp>(`${streamRoute(stream)}/parked`, 'parked');
 
 /** The seq, after the name of the partition if the op is in one. */
-const placeOf = ({ stream, seq }: Read<ParkedOp>): string => (stream === undefined ? `${seq}` : `${stream} ${seq}`);
+const describeOp = ({ stream, seq }: Read<ParkedOp>): string => (stream === undefined ? `${seq}` : `${stream} ${seq}`);
 
 function parked(call: Call): Promise<void> {
   const [stream] = call.args;
@@ -104,7 +104,7 @@ function parked(call: Call): Promise<void> {
   return sayEach(
     parkedOf(workerOf(call), stream),
     { json: call.json, noun: 'parked op' },
-    (op) => `${placeOf(op)}  ${op.parked_at}  ${op.op_id ?? '-'}  tried ${op.attempts}  ${op.reason}`,
+    (op) => `${describeOp(op)}  ${op.parked_at}  ${op.op_id ?? '-'}  tried ${op.attempts}  ${op.reason}`,
   );
 }
 
@@ -112,7 +112,7 @@ async function retry(call: Call): Promise<number> {
   const [stream, ...seqs] = call.args;
   if (stream === undefined || seqs.length === 0) throw usage('retry: give a stream, and seqs or all');
   const api = workerOf(call);
-  const chosen = seqs.join() === 'all' ? await Array.fromAsync(parkedOf(api, stream), placeOf) : seqsIn(seqs);
+  const chosen = seqs.join() === 'all' ? await Array.fromAsync(parkedOf(api, stream), describeOp) : seqsIn(seqs);
   return forEach(chosen, { done: 'folded', key: 'of', json: call.json }, async (place) => {
     const [seq, holder = stream] = place.split(' ').reverse();
     const route = `${streamRoute(holder)}/parked/${seq}/retry`;

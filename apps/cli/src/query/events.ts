@@ -8,7 +8,7 @@ import { conditionsOf } from '@tidemark/fold/plan';
 import { Total } from '@tidemark/fold/total';
 import { parseRecord, readArrivalMs, Voids } from '@tidemark/fold/voids';
 import { counted } from '@tidemark/kernel/counted';
-import { mistypedInRecord, placeOf, recordMeets, type Where } from '@tidemark/views';
+import { mistypedInRecord, parseFieldPath, recordMeets, type Where } from '@tidemark/views';
 import { findIn, type JsonValue, type QueryParameters, type QueryScope, writeJson, isEventOf } from '@tidemark/wire';
 import type { Api } from '../kit/api.ts';
 import { complain, EXIT, flush, Problem, sayAll, usage, withProgress } from '../kit/terminal.ts';
@@ -128,13 +128,15 @@ const isWithin = (ms: number, { fromMs, toMs }: Range): boolean =>
 
 /** A total reads the conditions on its time field in its own zone. */
 function parseTotalWhere(where: string | null, time: Time | undefined): Where {
-  const by = time ? [{ kind: 'period', field: placeOf(time.field), every: 'day', zone: time.zone } as const] : [];
+  const by = time
+    ? [{ kind: 'period', field: parseFieldPath(time.field), every: 'day', zone: time.zone } as const]
+    : [];
   return new Total({ name: '', where, by, sum: [], min: [], max: [] }).where;
 }
 
 /** Returns null for an absent field too, and undefined if the record has it twice. */
 function valueAt(record: JsonValue, field: string): JsonValue | undefined {
-  const found = findIn(record, placeOf(field));
+  const found = findIn(record, parseFieldPath(field));
   if (found.kind === 'value') return found.value;
   return found.kind === 'absent' ? null : undefined;
 }

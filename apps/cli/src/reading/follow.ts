@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { counted } from '@tidemark/kernel/counted';
-import { type Condition, parseWhere, placeOf, recordMeets, spellingOf } from '@tidemark/views';
+import { type Condition, parseWhere, parseFieldPath, recordMeets, spellingOf } from '@tidemark/views';
 import { JsonObject, readJson, readTime, writeJson } from '@tidemark/wire';
 import { segment, streamRoute } from '../kit/api.ts';
 import { type Call, wholeOption } from '../kit/command.ts';
@@ -86,7 +86,7 @@ function inGroup(condition: Condition, group: JsonObject['members']): Condition 
   const { field, test, value } = condition;
   if ((test === 'from' || test === 'to') && readTime(readJson(value))?.offsetMs === null)
     throw usage(`--follow does not know the zone of a total: give "${test}" an offset, as in 2026-03-17T00:00+01:00`);
-  const [member = field] = placeOf(field).path;
+  const [member = field] = parseFieldPath(field).path;
   if (group.has(member)) return condition;
   if (group.has(field)) return { ...condition, field: spellingOf([field]) };
   const [result, ...rest] = field.split('.');

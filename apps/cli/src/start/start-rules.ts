@@ -46,9 +46,9 @@ export function otherLog(env: NodeJS.ProcessEnv): string | null {
     return `FOLD_OP_STORE: the relay writes its log to ${written} but the fold-worker reads ${read}: give RELAY_STORE and FOLD_OP_STORE the same value`;
   const place = PLACES[written];
   if (place === undefined) return null;
-  const placeOf = (setting: string) =>
+  const locationOf = (setting: string) =>
     written === 'sqlite' ? followed(path.resolve(opLogFile(settings, settings[setting]))) : settings[setting];
-  const [there, here] = [placeOf(place.relay), placeOf(place.fold)];
+  const [there, here] = [locationOf(place.relay), locationOf(place.fold)];
   if (there === here) return null;
   return `${place.fold}: the relay writes its log to ${there} but the fold-worker reads ${here}: give ${place.relay} and ${place.fold} the same value`;
 }

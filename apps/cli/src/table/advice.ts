@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type TotalRule, writtenIdField } from '@tidemark/tables';
 import type { TableFile } from '@tidemark/tables/files';
-import { placeOf } from '@tidemark/views';
+import { parseFieldPath } from '@tidemark/views';
 import { streamName } from '@tidemark/wire';
 import { shellCommand } from '../kit/shell.ts';
 import { complain } from '../kit/terminal.ts';
@@ -36,7 +36,7 @@ export function describeRollups(rule: TotalRule, rollups: readonly string[]): st
 }
 
 export function warnIfGroupedById({ idField }: TableFile<null>, rule: TotalRule): void {
-  const ids = [writtenIdField(idField)].flat().map(placeOf);
+  const ids = [writtenIdField(idField)].flat().map(parseFieldPath);
   if (!ids.every((id) => groupedFields(rule).some(({ path }) => isDeepStrictEqual(path, id.path)))) return;
   complain(
     `warning: the total groups by ${ids.map(({ text }) => text).join(', ')}, which is the table's id, so further ` +

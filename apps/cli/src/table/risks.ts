@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { rejectsTable, writtenIdField } from '@tidemark/tables';
 import type { TableFile } from '@tidemark/tables/files';
-import { parseWhere, placeOf } from '@tidemark/views';
+import { parseWhere, parseFieldPath } from '@tidemark/views';
 import { isRequired, type Schema, suggestedType, suggestType } from '../ingest/table.ts';
 import { fileOf, type TablePlace } from './files.ts';
 
@@ -30,7 +30,7 @@ export function findRisks({ requireId, idField, fold, written, rejects }: TableF
   const requiredIds = requireId ? [writtenIdField(idField)].flat() : [];
   const filtered = new Set(fold.totals.flatMap(({ where }) => parseWhere(where ?? '{}').map(({ field }) => field)));
   const optional = [...filtered].filter(
-    (field) => !requiredIds.includes(field) && !isRequired(schema, placeOf(field).path),
+    (field) => !requiredIds.includes(field) && !isRequired(schema, parseFieldPath(field).path),
   );
   return [
     ...(requireId ? [] : [OPTIONAL_ID]),
@@ -58,7 +58,7 @@ export function requireField(schema: Schema, [name, ...rest]: readonly string[])
 
 function describeOptionalFilter(field: string): Risk {
   const name = JSON.stringify(field);
-  const levels = placeOf(field).path.length > 1 ? ', at each level of its path' : '';
+  const levels = parseFieldPath(field).path.length > 1 ? ', at each level of its path' : '';
   return {
     what: `a total filters by the optional field ${name}, so if a sender renames it, events go uncounted`,
     fix: `if every event has it, list it under "required" in the table's "schema"${levels}`,

@@ -3,7 +3,7 @@ import type { VoidRule } from '@tidemark/tables';
 import {
   mistypedInRecord,
   parseWhere,
-  placeOf,
+  parseFieldPath,
   recordMeets,
   textTimeWarningFor,
   type Where,
@@ -81,7 +81,8 @@ export class Matches {
     this.#inRange++;
     const record = parseRecord(event.value);
     this.#textTimeWarning ??= textTimeWarningFor(record, where);
-    for (const field of this.#absent) if (valuesInRecord(record, placeOf(field)).length > 0) this.#absent.delete(field);
+    for (const field of this.#absent)
+      if (valuesInRecord(record, parseFieldPath(field)).length > 0) this.#absent.delete(field);
     if (!recordMeets(record, where)) {
       const field = mistypedInRecord(record, where);
       if (field !== null && !this.#earlier.includes(event))

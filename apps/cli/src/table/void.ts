@@ -4,7 +4,7 @@ import { isSameVoid } from '@tidemark/fold/comparison';
 import { counted } from '@tidemark/kernel/counted';
 import type { TotalRule, VoidRule } from '@tidemark/tables';
 import { parseArrival } from '@tidemark/tables/files';
-import { parseWhere, placeOf } from '@tidemark/views';
+import { parseWhere, parseFieldPath } from '@tidemark/views';
 import { readJson, readTimeBound, streamName } from '@tidemark/wire';
 import type { Watermark } from '@tidemark/wire/responses';
 import { targetOf } from '../context/contexts.ts';
@@ -158,7 +158,7 @@ function assertOffsets({ where }: VoidRule, totals: readonly TotalRule[]): void 
     if (test !== 'from' && test !== 'to') continue;
     if (readTimeBound(readJson(value))?.offsetMs !== null) continue;
     const zoned = periods.find(
-      (grouping) => grouping.zone !== 'UTC' && isDeepStrictEqual(grouping.field?.path, placeOf(field).path),
+      (grouping) => grouping.zone !== 'UTC' && isDeepStrictEqual(grouping.field?.path, parseFieldPath(field).path),
     );
     if (zoned === undefined) continue;
     const what = `a total reads ${JSON.stringify(field)} in ${zoned.zone}, but ${value} would be in UTC here`;

@@ -177,18 +177,18 @@ function addsOf(op: Op): Pick<Add, 'place' | 'element'>[] {
     case 'task label add':
     case 'task thread_link add':
     case 'message membership add':
-      return placeOf(op).map((place) => ({
+      return targetOf(op).map((place) => ({
         place,
         element: op.targetKind === 'thread_link' ? { relation: parts[2], weight: parts[3] } : parts[1],
       }));
     case 'task note note_add':
       return [{ place: placeIn(`note/${op.opId}`, 'note'), element: { ...piece, item: id } }];
     case 'task chunk append':
-      return value === null ? [] : placeOf(op).map((place) => ({ place, element: piece }));
+      return value === null ? [] : targetOf(op).map((place) => ({ place, element: piece }));
     case 'task chunk supersede': {
       const [ids, ...body] = (value ?? '').split(RS);
       if (!ids || body.length === 0) return [];
-      return placeOf(op).map((place) => ({ place, element: { ...piece, body: body.join(RS) } }));
+      return targetOf(op).map((place) => ({ place, element: { ...piece, body: body.join(RS) } }));
     }
     default:
       return [];
@@ -201,12 +201,12 @@ function removesOf(op: Op): Remove[] {
     case 'task label remove':
     case 'task thread_link remove':
     case 'message membership remove':
-      return placeOf(op).map((place) => ({ place, tags: (op.value ?? '').split(US) }));
+      return targetOf(op).map((place) => ({ place, tags: (op.value ?? '').split(US) }));
     case 'task note set':
       return op.field === 'deleted' ? [{ place: placeIn(`note/${op.targetId}`, 'note'), tags: [op.targetId] }] : [];
     case 'task chunk supersede': {
       const [ids, ...body] = (op.value ?? '').split(RS);
-      return !ids || body.length === 0 ? [] : placeOf(op).map((place) => ({ place, tags: ids.split(US) }));
+      return !ids || body.length === 0 ? [] : targetOf(op).map((place) => ({ place, tags: ids.split(US) }));
     }
     default:
       return [];
@@ -217,7 +217,7 @@ const placeIn = (document: string, field: string): string => document + RS + fie
 const partsOf = (targetId: string): readonly string[] => targetId.split(US);
 
 /** Where an op adds or removes; nowhere when its target is not what it must be. */
-function placeOf({ targetKind, targetId, field, opType }: Op): string[] {
+function targetOf({ targetKind, targetId, field, opType }: Op): string[] {
   const parts = partsOf(targetId);
   const [a, b, c, d] = parts;
   const whole = (count: number) => parts.length === count && !parts.includes('');
