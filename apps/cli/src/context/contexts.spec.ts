@@ -81,6 +81,11 @@ describe('a token in place of its source', () => {
     expect(stderr).toContain('no context "(hidden token)"');
   });
 
+  test('is refused within the name of a variable, but a command may contain it', async () => {
+    expect((await set('--token-env', `TIDEMARK_TOKEN=${TOKEN}`)).code).toBe(2);
+    expect((await set('--token-command', `echo ${TOKEN}`)).code).toBe(0);
+  });
+
   test('is not suspected of a file that does not exist yet', async () => {
     expect((await set('--token-file', 'tdm_prod.token')).code).toBe(0);
   });
