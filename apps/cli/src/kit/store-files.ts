@@ -17,7 +17,7 @@ export interface FileDamage {
 export const DAMAGE_FIXES: Readonly<Record<StoreFile['store'], string>> = {
   log: 'stop the services and restore a backup',
   queue:
-    'stop the services and restore a backup, or remove the file, run tidemark restore --in-place so that ingest forgets its ids, and send its events again',
+    'stop the services and restore a backup, or remove the file, run tidemark restore --in-place so that ingest forgets its ids, and send its events again, except voided and erased ones',
   views: 'stop the fold-worker and restore a backup, or remove the file if the log still has all ops',
 };
 

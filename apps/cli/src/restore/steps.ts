@@ -34,7 +34,8 @@ const SAMPLED_MARKS = 100;
 const NEXT_FOR_PRODUCTION =
   'start the services, then post again what was sent after the backup, except voided and erased events';
 /** `--leave-archive` also serves a real restore whose archive is out of reach. */
-const NEXT_FOR_COPY = 'a drill needs no resending; otherwise start the services, and resend the newer events';
+const NEXT_FOR_COPY =
+  'a drill needs no resending; otherwise start the services, and resend the newer events, except voided and erased ones';
 
 export async function restoreAll(call: Call): Promise<number> {
   const { args, flags, json } = call;
@@ -157,7 +158,10 @@ async function acceptFiles(settings: CommandSettings): Promise<boolean> {
   const files = { log: opLogFile(settings, settings.RELAY_SQLITE_FILE), queue: queueFile(settings) };
   const { stampProblem, removeStamps } = await backupStamps();
   const problem = stampProblem(files);
-  if (problem !== null) complain(`${problem}: post them again, or run \`tidemark restore FOLDER --replace\``);
+  if (problem !== null)
+    complain(
+      `${problem}: post them again, except voided and erased events, or run \`tidemark restore FOLDER --replace\``,
+    );
   removeStamps(files);
   return problem === null;
 }

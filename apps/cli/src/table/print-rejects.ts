@@ -18,6 +18,10 @@ import { fileOf, parseTable, readTable } from './files.ts';
 import { RejectReview } from './reject-review.ts';
 import { isPrinted, type RejectOutcome, RejectsReport } from './rejects-report.ts';
 
+const BROKEN_BATCH_NOTE =
+  'note: a line that begins with [ is a whole batch with broken JSON: move each to a file of its own, correct it, ' +
+  'and import that file too (docs/senders.md)';
+
 interface LoggedReject extends Reject {
   readonly arrivedAt: string;
   /** The id under which an invoice accepts it. */
@@ -47,6 +51,7 @@ export async function printRejects(call: Call, table: string): Promise<void> {
   let found = 0;
   let printed = 0;
   let truncated = 0;
+  let hasBrokenBatch = false;
   for await (const page of readRejects(relay, stream, ends)) {
     found += page.length;
     const lines: string[] = [];
@@ -65,9 +70,11 @@ export async function printRejects(call: Call, table: string): Promise<void> {
       if (outcome === null || isPrinted(outcome)) lines.push(record.replaceAll(/[\r\n]/g, ' '));
     }
     printed += lines.length;
+    hasBrokenBatch ||= lines.some((line) => line.trimStart().startsWith('[') && !isJson(line));
     sayRaw(lines, '\n');
   }
   for (const line of report.lines()) complain(line);
+  if (hasBrokenBatch) complain(BROKEN_BATCH_NOTE);
 
   const gaps: string[] = [];
   if (truncated > 0) gaps.push(`left out ${counted(truncated, 'record')} of which only the beginning was kept`);
@@ -142,11 +149,14 @@ function addStoredRecords(review: RejectReview, relay: Api, tenant: string, tabl
 
 /** A text that is whole can be shorter than its record too, because a write key is removed from it. */
 function isTruncated({ text, bytes }: Reject): boolean {
-  if (Buffer.byteLength(text) >= bytes) return false;
+  return Buffer.byteLength(text) < bytes && !isJson(text);
+}
+
+function isJson(text: string): boolean {
   try {
     JSON.parse(text);
-    return false;
-  } catch {
     return true;
+  } catch {
+    return false;
   }
 }

@@ -39,7 +39,8 @@ test('INV-3: a broken batch fails the invoice, which is complete once the batch 
   // The batch begins with another customer's event.
   expect(await run(`${invoice} --where {"customer":"globex"}`)).toMatchObject(failure(1));
 
-  const printed = await site.tidemark('table', 'rejects', 'calls', 'print');
+  const { stdout: printed, stderr } = await run('table rejects calls print');
+  expect(stderr).toContain('move each to a file of its own, correct it');
   await site.tidemark('ingest', site.write('batch.json', printed.replace('-Infinity', 'null')), '--table', 'calls');
 
   // Only the beginning of this batch is kept, so the sender must send it again.
