@@ -4,7 +4,6 @@ const IN_TAG_OR_FILE_NAME = /(?<=tidemark-[\w$-]+:|tidemark-(?:client-)?(?=\S+\.
 const MANUAL_PAGE = /^(README|(docs|docker)\/.*)\.md$/;
 const MAY_NAME_RELEASES = /^docs\/(internals\/|upgrades\/|operating\/upgrading\.md$)/;
 const GENERATED_BLOCK = /<!-- generated\b[^]*?<!-- end -->/g;
-const PATH_OF_UPGRADE_NOTES = /upgrades\/[\d.]+\.md/g;
 const VERSION_CONDITION = /before\s+\d+\.\d+\.\d+|\d+\.\d+\.\d+\s+or\s+newer/g;
 /** Three numbers that are not part of an IP address. */
 const VERSION = /(?<![\d.])\d+\.\d+\.\d+(?!\.?\d)/g;
@@ -49,7 +48,6 @@ export function releaseNameRules(files: readonly SourceFile[]): Violation[] {
     const text = page.text
       .replace(GENERATED_BLOCK, toSpaces)
       .replace(IN_TAG_OR_FILE_NAME, toSpaces)
-      .replace(PATH_OF_UPGRADE_NOTES, toSpaces)
       .replace(VERSION_CONDITION, toSpaces);
     const numbered = [...text.matchAll(VERSION)].filter(([version]) => releases.has(version));
     return [...numbered, ...text.matchAll(UNNUMBERED_RELEASE)].map(({ index }) =>
