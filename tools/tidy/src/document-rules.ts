@@ -1,16 +1,17 @@
 import path from 'node:path';
 import ts from 'typescript';
 import { anchorOf } from './reference/markdown.ts';
-import { type SourceFile, type Violation, at, isCode, nodesOf, parse, productionPaths } from './source.ts';
+import { type SourceFile, type Violation, at, isCode, isTest, nodesOf, parse, productionPaths } from './source.ts';
 
 const LINK = /\[[^\]]*\]\(([^)\s]+)\)/g;
+const CODE_BLOCK = /```[\s\S]*?```/g;
 
 /** The paths in these pages may be outdated. */
 const HISTORY = /^(CHANGELOG\.md$|docs\/upgrades\/)/;
 
 /** No broken links, no paths of files that do not exist, and every document can be reached from the README. */
 export function markdownRules(files: readonly SourceFile[], exists: (name: string) => boolean): Violation[] {
-  const documents = new Map(files.filter(({ path: name }) => name.endsWith('.md')).map((file) => [file.path, file]));
+  const documents = new Map(files.filter(isPage).map((file) => [file.path, file]));
   const dead = [...documents.values()].flatMap((file) =>
     linksOf(file).flatMap(({ target, anchor, position }) => {
       if (target !== '' && !exists(target)) return [at(file, position, `no file ${target}`)];
@@ -24,6 +25,36 @@ export function markdownRules(files: readonly SourceFile[], exists: (name: strin
   );
   return [...dead, ...lost, ...unreachable(documents)];
 }
+
+/** A page by its path from the root. A longer path or a URL that only ends like this belongs to something else. */
+const PAGE = String.raw`(?<![\w./-])(?<page>(?:docs|docker)/[\w./-]+\.md|CONTRIBUTING\.md)`;
+const PAGE_MENTIONS = [
+  String.raw`${PAGE}(?:#(?<heading>[\w-]+))?`,
+  String.raw`"(?<heading>[A-Z][^"\n]*)" in ${PAGE}`,
+  String.raw`${PAGE}(?:,|[a-z ]* under) "(?<heading>[A-Z][^"\n]*)"`,
+].map((pattern) => new RegExp(pattern, 'g'));
+
+/**
+ * The pages and headings that messages, help texts, alerts, the chart and comments name exist. A heading is named as
+ * `PAGE#anchor`, `"Title" in PAGE`, `PAGE, "Title"` or `PAGE ... under "Title"`. Specs may name pages that they invent.
+ */
+export function pageMentionRules(files: readonly SourceFile[]): Violation[] {
+  const pages = new Map(files.filter(isPage).map((file) => [file.path, anchorsOf(file)]));
+  const sources = files.filter((file) => !isPage(file) && !isTest(file));
+  const violations = sources.flatMap((file) => {
+    const mentions = PAGE_MENTIONS.flatMap((pattern) => [...file.text.matchAll(pattern)]);
+    return mentions.flatMap(({ groups = {}, index }) => {
+      const { page = '', heading } = groups;
+      const anchors = pages.get(page);
+      if (anchors === undefined) return [at(file, index, `no file ${page}`)];
+      if (heading === undefined || anchors.has(anchorOf(heading))) return [];
+      return [at(file, index, `${page} has no heading #${anchorOf(heading)}`)];
+    });
+  });
+  return [...new Set(violations)];
+}
+
+const isPage = (file: SourceFile): boolean => file.path.endsWith('.md');
 
 /**
  * Source files and folders in code spans. In docs/internals/architecture.md a file name without a folder belongs to the
@@ -53,7 +84,7 @@ interface Link {
 }
 
 function linksOf(file: SourceFile): Link[] {
-  const text = file.text.replace(/```[\s\S]*?```/g, (block) => ' '.repeat(block.length));
+  const text = file.text.replace(CODE_BLOCK, (block) => ' '.repeat(block.length));
   return [...text.matchAll(LINK)].flatMap((match) => {
     const href = match[1] ?? '';
     if (/^[a-z]+:/.test(href)) return [];
@@ -64,7 +95,7 @@ function linksOf(file: SourceFile): Link[] {
 }
 
 function anchorsOf({ text }: SourceFile): Set<string> {
-  const headings = [...text.matchAll(/^#+ +(.+)$/gm)].map(([, title = '']) => title);
+  const headings = [...text.replace(CODE_BLOCK, '').matchAll(/^#+ +(.+)$/gm)].map(([, title = '']) => title);
   return new Set(headings.map(anchorOf));
 }
 

@@ -13,7 +13,7 @@ export interface SourceFile {
 export type Violation = string;
 
 const root = path.resolve(import.meta.dirname, '../../..');
-const TEXT = /\.(tsx?|mjs|cjs|json|md|ya?ml|conf|sh|tpl)$|^\.ci\/|(^|\/)(Dockerfile|LICENSE|\.[\w-]+)$/;
+const TEXT = /\.(tsx?|[mc]?js|json|md|ya?ml|conf|sh|tpl|txt|py|tf)$|^\.ci\/|(^|\/)(Dockerfile|LICENSE|\.[\w-]+)$/;
 
 /** All text files that git does not ignore. */
 export function repository(): SourceFile[] {
