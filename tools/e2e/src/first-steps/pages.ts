@@ -14,6 +14,7 @@ export const NOT_GUIDES: readonly string[] = [
     'README',
     'commands',
     'errors',
+    'extending',
     'glossary',
     'guarantees',
     'invoices',
