@@ -1,3 +1,4 @@
+import { REIMPORT_FIX } from '@tidemark/kernel/texts';
 import type { FoldRules } from '@tidemark/tables';
 import type { StoredMark } from '@tidemark/views';
 import { isRebuildable } from '../epochs/epoch-step.ts';
@@ -22,7 +23,8 @@ const NO_FILE =
 const OPS_DELETED =
   'because ops were deleted from the log, so the earlier totals stay active; undo the change, or import the events into a new table';
 const IMPORT_AGAIN =
-  'import the events into a new table, or run tidemark erase, which deletes all events, documents and totals of the table, and import them again from your own copy';
+  `import the events into a new table, or ${REIMPORT_FIX}; ` +
+  'the erasure deletes all events, documents and totals of the table, so you need your own copy';
 
 /**
  * Says why the epoch does not get the totals of the table's file, and what to do. Returns null if it has them, or is
