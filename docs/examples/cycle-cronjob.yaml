@@ -16,11 +16,14 @@ spec:
       template:
         spec:
           restartPolicy: Never
+          # On EKS, name an existing account whose role has s3:GetObject, s3:PutObject and s3:ListBucket on the bucket.
+          serviceAccountName: default
           automountServiceAccountToken: false
           enableServiceLinks: false
           securityContext: { runAsNonRoot: true, runAsUser: 1000, seccompProfile: { type: RuntimeDefault } }
           containers:
             - name: invoice
+              # Put your registry in front, if the chart has image.registry.
               image: tidemark-relay:0.10.0-dev
               command: [tidemark, invoice, jobs, usage, 's3://billing/day-17', --by=customer, --month=last, --json]
               args:
@@ -28,6 +31,6 @@ spec:
                 - '--where={"cycle":17}'
                 - --relay=http://tidemark-relay:8787
                 - --fold=http://tidemark-fold-worker:8789
-              # It has TIDEMARK_TOKEN, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+              # It has TIDEMARK_TOKEN and AWS_REGION. Without a role, also AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
               envFrom: [{ secretRef: { name: billing } }]
               securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
