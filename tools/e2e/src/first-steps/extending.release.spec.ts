@@ -1,4 +1,5 @@
 // Adds the feature module of docs/extending.md to a copy of ingest, checks its types, and runs the page's test.
+import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -18,12 +19,17 @@ test('the feature module of extending.md compiles, and passes its test', async (
     for (const name of LINKED) symlinkSync(path.join(root, name), path.join(copy, name));
     applyListings(readFileSync(path.join(root, 'docs/extending.md'), 'utf8'), copy);
 
-    const project = { extends: './tsconfig.base.json', include: ['apps/ingest/src/backlog'] };
+    const project = {
+      extends: './tsconfig.base.json',
+      compilerOptions: { rootDir: '/' },
+      include: ['apps/ingest/src/region'],
+    };
     writeFileSync(path.join(copy, 'tsconfig.json'), JSON.stringify(project));
-    await run(process.execPath, ['node_modules/typescript-native/bin/tsc', '-p', '.'], { cwd: copy });
+    const tsc = ['node_modules/typescript-native/bin/tsc', '-p', '.'];
+    expect(spawnSync(process.execPath, tsc, { cwd: copy, encoding: 'utf8' })).toMatchObject({ stdout: '', status: 0 });
 
     const jest = ['--experimental-vm-modules', 'node_modules/jest/bin/jest.js', '--roots=apps', '--json'];
-    const args = [...jest, '--outputFile=result.json', 'apps/ingest/src/backlog/backlog.spec.ts'];
+    const args = [...jest, '--outputFile=result.json', 'apps/ingest/src/region/region.spec.ts'];
     await run(process.execPath, args, { cwd: copy });
     const result: unknown = JSON.parse(readFileSync(path.join(copy, 'result.json'), 'utf8'));
     expect(result).toMatchObject({ numPassedTests: 1, numTotalTests: 1 });
