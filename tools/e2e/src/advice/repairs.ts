@@ -99,7 +99,7 @@ const OF_EVENTS: readonly Repair[] = [
     title: 'a tie between partitions',
     cause: 'ties',
     message: /void the event with the right amount, send it again with a new id/,
-    manual: ['invoices.md', 'Void the event with the right amount, and resend it with a new id'],
+    manual: ['invoices.md', 'void that event and resend it with a new id'],
     prepare: (site) => site.define({ partitions: 2, totals: { usage: { ...USAGE, latest: ['seats'] } } }),
     damage: (site) => site.send(...tiedCalls()),
     async follow(site) {
@@ -132,7 +132,7 @@ const OF_EVENTS: readonly Repair[] = [
     title: 'a very long name',
     cause: 'shortened',
     message: /its figures are right/,
-    manual: ['invoices.md', 'Accept it, because the figures are right'],
+    manual: ['invoices.md', 'Accept the cause, because the figures are right'],
     prepare(site) {
       site.by = 'customer,url';
       site.define({ totals: { usage: { ...USAGE, by: [...USAGE.by, 'url'] } } });
@@ -161,7 +161,7 @@ const OF_DEFINITIONS: readonly Repair[] = [
     title: 'an amount as text in a filtered total',
     cause: 'mistyped',
     message: /only because "cents" has another type/,
-    manual: ['invoices.md', 'Change the total, or accept it'],
+    manual: ['invoices.md', "Change the total's `where` so that it matches them"],
     prepare: (site) => site.define({ totals: { usage: { ...USAGE, where: { cents: { gt: 0 } } } } }),
     damage: (site) => site.send({ ...EXTRA, cents: '1000' }),
     follow: (site) => site.redefine({ totals: { usage: USAGE } }),
@@ -231,7 +231,7 @@ const OF_DEFINITIONS: readonly Repair[] = [
     title: 'a filter that drops a customer',
     cause: 'changed',
     message: /bill that usage in a folder of its own/,
-    manual: ['invoices.md', 'bill them in a folder of their own and accept it'],
+    manual: ['invoices.md', 'bill those events in a folder of their own and accept the cause'],
     damage: (site) => site.send({ ...EXTRA, customer: 'globex' }),
     failingOptions: ['--where={"customer":"acme"}'],
     follow: (site) => site.bill(2, ['--where={"customer":"globex"}', '--first'], 'globex'),
@@ -312,7 +312,7 @@ const OF_UNSTORED: readonly Repair[] = [
     title: 'a seq that another relay took and never used',
     cause: 'skipped-ops',
     message: /may still arrive in 1 skipped seqs/,
-    manual: ['invoices.md', 'Accept it, and resend nothing'],
+    manual: ['invoices.md', 'Accept the cause, and resend nothing'],
     store: 'dynamodb',
     prepare: (site) => site.set({ FOLD_ADD_ERA_GRACE_SECS: '1' }),
     async damage(site) {
