@@ -10,22 +10,19 @@ export const IN_CONTAINERS: readonly string[] = Object.values(CONTAINER_GUIDES);
 
 /** Pages beside the guides that are for reading or for looking up, and have no steps to follow. */
 export const NOT_GUIDES: readonly string[] = [
-  ...[
-    'README',
-    'commands',
-    'errors',
-    'extending',
-    'glossary',
-    'guarantees',
-    'invoices',
-    'meter',
-    'queries',
-    'reducers',
-    'when-to-use',
-  ].map((name) => `docs/${name}.md`),
-  ...['alerts', 'configuration', 'high-availability', 'known-limits', 'metrics', 'performance', 'sizing'].map(
-    (name) => `docs/operating/${name}.md`,
+  ...['README', 'commands', 'errors', 'extending', 'glossary', 'guarantees', 'meter', 'reducers', 'when-to-use'].map(
+    (name) => `docs/${name}.md`,
   ),
+  ...[
+    'alerts',
+    'configuration',
+    'high-availability',
+    'known-limits',
+    'metrics',
+    'overload',
+    'performance',
+    'sizing',
+  ].map((name) => `docs/operating/${name}.md`),
 ];
 
 const pagesLike = (...patterns: string[]): string[] => globSync(patterns, { cwd: root }).sort();
