@@ -10,7 +10,6 @@ import { root } from '../testing/root.ts';
 import type { Preparation, Prepared } from './run-steps.ts';
 
 export const PREPARATIONS: Readonly<Record<string, Preparation>> = {
-  'docs/corrections.md': async (folder) => ({ env: await duckDbEnv(folder) }),
   'docs/export.md': async (folder) => ({ env: await duckDbEnv(folder) }),
   'docs/handlers.md': expressAndStripe,
   'docs/operating/buckets.md': bucket,
