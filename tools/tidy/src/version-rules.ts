@@ -2,9 +2,10 @@ import { type SourceFile, type Violation, at } from './source.ts';
 
 const IN_TAG_OR_FILE_NAME = /(?<=tidemark-[\w$-]+:|tidemark-(?:client-)?(?=\S+\.tgz))\d+\.\d+\.\d+(?:-\w+(?:\.\d+)?)?/g;
 const MANUAL_PAGE = /^(README|(docs|docker)\/.*)\.md$/;
-const MAY_NAME_RELEASES = /^docs\/(internals\/|upgrades\/|operating\/upgrading\.md$)/;
+const MAY_NAME_RELEASES = /^docs\/(internals\/|upgrades\/|operating\/(upgrading|performance|sizing)\.md$)/;
 const GENERATED_BLOCK = /<!-- generated\b[^]*?<!-- end -->/g;
 const VERSION_CONDITION = /before\s+\d+\.\d+\.\d+|\d+\.\d+\.\d+\s+or\s+newer/g;
+const VERSION_OF_A_FIGURE = /measured\s+with\s+(?:Tidemark\s+)?\d+\.\d+\.\d+/gi;
 /** Three numbers that are not part of an IP address. */
 const VERSION = /(?<![\d.])\d+\.\d+\.\d+(?!\.?\d)/g;
 const UNNUMBERED_RELEASE = /\b(?:earlier|interim|older|previous)\s+releases?\b/gi;
@@ -38,7 +39,10 @@ export function versionRules(files: readonly SourceFile[]): Violation[] {
   ];
 }
 
-/** A page describes this version, so it names no release. The changelog's headings say which versions are ours. */
+/**
+ * A page describes this version, so it names no release, except the one that a figure was measured with. The
+ * changelog's headings say which versions are ours.
+ */
 export function releaseNameRules(files: readonly SourceFile[]): Violation[] {
   const changelog = files.find(({ path }) => path === 'CHANGELOG.md')?.text ?? '';
   const releases = new Set(changelog.match(/(?<=^## )\d+\.\d+\.\d+/gm));
@@ -48,6 +52,7 @@ export function releaseNameRules(files: readonly SourceFile[]): Violation[] {
     const text = page.text
       .replace(GENERATED_BLOCK, toSpaces)
       .replace(IN_TAG_OR_FILE_NAME, toSpaces)
+      .replace(VERSION_OF_A_FIGURE, toSpaces)
       .replace(VERSION_CONDITION, toSpaces);
     const numbered = [...text.matchAll(VERSION)].filter(([version]) => releases.has(version));
     return [...numbered, ...text.matchAll(UNNUMBERED_RELEASE)].map(({ index }) =>
