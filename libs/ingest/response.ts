@@ -37,7 +37,7 @@ export type DuplicateContent = 'same' | 'different' | 'unknown';
 export interface EndedRecord {
   /** `valid`: nothing is wrong with it, in a dry run. */
   readonly end: RecordEnd | 'valid';
-  /** The record's op id, by which a producer can wait for its own write. It is null for a record without an id. */
+  /** The record's op id, by which a sender can wait for its own write. It is null for a record without an id. */
   readonly op: string | null;
   /** What is wrong with a rejected record. */
   readonly rejected?: RecordError & { readonly reason?: RejectReason };

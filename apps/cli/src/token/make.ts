@@ -37,7 +37,7 @@ export function make({ name, actions, tenants, streams, roles, claims, expires }
 
 const WRITE_SKIPS_RULES =
   "warning: this token has the permission write, so it can push to the relay, past a table's grants and schema. " +
-  'For a producer, replace it with one that has only --actions insert';
+  'For a sender, replace it with one that has only --actions insert';
 
 /** Claims limit queries and inserts, but not `read`. With `query` beside it, `read` is a slip even if it was typed. */
 function warnOfRead(actions: readonly string[], isDefault: boolean): void {

@@ -12,8 +12,8 @@ const OF_A_TOKEN: Options = {
 
 const FILE = { 'file PATH': 'the tokens file; default TIDEMARK_TOKENS_FILE' };
 const WHERE = 'Give --tenants, --streams or both. With both, a request must match both.';
-const PRODUCER = [
-  "Give a producer only insert: write also allows pushes, which skip a table's schema and grants.",
+const SENDER_NOTES = [
+  "Give a sender only insert: write also allows pushes, which skip a table's schema and grants.",
   'Example: tidemark token add --name shop --actions insert --streams 0.events',
 ];
 
@@ -29,7 +29,7 @@ const print: Command = {
 const add: Command = {
   summary: 'create a token, and add it to the file, which is created if needed',
   options: { ...OF_A_TOKEN, ...FILE },
-  notes: [WHERE, ...PRODUCER, "Example: tidemark token add --name mobile --streams 'project-*' --expires 90d"],
+  notes: [WHERE, ...SENDER_NOTES, "Example: tidemark token add --name mobile --streams 'project-*' --expires 90d"],
   run: async (call) => (await actions()).add(call),
 };
 
@@ -55,7 +55,7 @@ export const token: CommandGroup = {
   notes: [
     'Without a command, a token and its entry are printed, and no file is written.',
     WHERE,
-    ...PRODUCER,
+    ...SENDER_NOTES,
     "Example: tidemark token add --name mobile --streams 'project-*' --expires 90d",
   ],
 };
