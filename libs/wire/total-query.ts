@@ -38,7 +38,7 @@ export interface QueryResponse<Exact> {
   readonly definition?: string;
 }
 
-/** Why a result may be incomplete. The table in docs/invoices.md explains each, and what its count means. */
+/** Why a result may be incomplete. docs/invoices.md explains each, and what its count means. */
 export const WARNING_CAUSES = [
   'rejects',
   'deleted-rejects',
