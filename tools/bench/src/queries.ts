@@ -113,10 +113,12 @@ async function measureShape(store: Store, shape: Shape): Promise<Measurement[]> 
     await site.start(store, readmeTotal('time', 'price'));
     const calls = createCalls(shape.days, shape.customers, shape.eventsPerDay);
     const relay = await site.startService(build, 'relay');
-    const current = await site.startService(build, 'fold-worker');
-    await loadCalls(relay, current, calls);
-    await relay.stop();
+    const loader = await site.startService(build, 'fold-worker');
+    await loadCalls(relay, loader, calls);
+    await Promise.all([relay.stop(), loader.stop()]);
     const table = await createPlainTable(site, calls);
+    // Both builds get a new process, because the one that has folded the events has a larger heap.
+    const current = await site.startService(build, 'fold-worker');
     const released = await site.startService(release, 'fold-worker');
     const measurements: Measurement[] = [];
     for (const question of shape.questions)
