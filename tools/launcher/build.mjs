@@ -46,7 +46,11 @@ const manifest = {
   dependencies,
   allowScripts: rootPackage.allowScripts,
 };
-if (dependencies.typeorm) manifest.overrides = { typeorm: { 'better-sqlite3': dependencies['better-sqlite3'] } };
+for (const [parent, children] of Object.entries(rootPackage.overrides)) {
+  if (!(parent in dependencies)) continue;
+  const versions = Object.keys(children).map((name) => [name, lock.packages[`node_modules/${name}`].version]);
+  manifest.overrides = { ...manifest.overrides, [parent]: Object.fromEntries(versions) };
+}
 await writeFile(path.join(outDir(project), 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
 
 process.env.NX_DAEMON = 'false';

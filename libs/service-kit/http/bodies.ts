@@ -11,10 +11,27 @@ import { bodyBytesMax, bodyTooLarge, type HttpLoad, isRead } from './http-load.t
  */
 const EVERY_TYPE = /^/;
 
-/** Replaces Fastify's reader, which keeps a Buffer for each chunk of a body. */
+/** Every body reaches its route as bytes, whatever its content type. Its memory does not depend on its chunks. */
 export function readBodiesAsBytes(fastify: FastifyInstance): void {
   fastify.removeAllContentTypeParsers();
   for (const type of [EVERY_TYPE, '*']) fastify.addContentTypeParser(type, readBody);
+  fastify.addHook('preParsing', (request, _reply, payload, done) => {
+    parseTypeWithoutParameters(request);
+    done(null, payload);
+  });
+}
+
+/**
+ * Fastify refuses malformed parameters that senders use, as in `application/json; utf-8`. It parses the header once,
+ * when `mediaType` is first read, so routes still get the header as it was sent.
+ */
+function parseTypeWithoutParameters(request: FastifyRequest): void {
+  const { headers } = request.raw;
+  const declared = headers['content-type'];
+  if (!declared?.includes(';')) return;
+  headers['content-type'] = declared.slice(0, declared.indexOf(';'));
+  void request.mediaType;
+  headers['content-type'] = declared;
 }
 
 /** It has no size limit: `reserveBody` has limited a Content-Length, and `countBodies` limits all other bodies. */
