@@ -1,5 +1,5 @@
 // What events and idle time cost on DynamoDB: the three services at their defaults, on the stand-in behind a proxy that
-// counts units. It prints the table of docs/operating/dynamodb.md.
+// counts units. It prints the tables of docs/operating/dynamodb.md.
 //   node tools/bench/src/dynamodb-costs.ts [--quick | --publish]
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,6 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { DynamoDBClient, GetItemCommand } from '@aws-sdk/client-dynamodb';
 import { countReadUnits, type Server, startFaultProxy, startServices } from '@tidemark/tools-services';
 import { makeTables } from './fold/make-tables.ts';
+import { readStorage, storageRows } from './measure/dynamodb-storage.ts';
 import { publish, readPublishMode, type Rows } from './measure/publish.ts';
 import { readmeTotal, withRollups } from './measure/readme-total.ts';
 import { getJson, nodeServer } from './peers/processes.ts';
@@ -21,10 +22,25 @@ interface Cost {
   readonly polls: number;
 }
 
-/** USD for a million, on demand in us-east-1. */
+interface Shape {
+  /** The size of an event as JSON. */
+  readonly bytes: number;
+  /** The events go to this many customers in turn. */
+  readonly customers: number;
+}
+
+interface Groups {
+  readonly documents: readonly { fields: { body: { count: number } } }[];
+  readonly next: string | null;
+}
+
+/** USD for a million, on demand in us-east-1, as of October 2026. */
 const PRICES: Cost = { write: 0.625, read: 0.125, polls: 0.2 };
 const KINDS = ['write', 'read', 'polls'] as const;
 const TABLE = { revision: 1, totals: withRollups(readmeTotal('time', 'amount')) };
+const SMALL: Shape = { bytes: 300, customers: 10 };
+const LARGE: Shape = { bytes: 2000, customers: 10 };
+const MANY: Shape = { bytes: 300, customers: 1000 };
 const IDLE_MS = process.argv.includes('--quick') ? 10_000 : 60_000;
 const STEADY = { rate: 100, leadEvents: 400, events: process.argv.includes('--quick') ? 1000 : 3000 };
 const LATE_MS_MAX = 1500;
@@ -32,6 +48,7 @@ const HOUR_MS = 3_600_000;
 
 const publishMode = readPublishMode('dynamodb-costs');
 const rows: Rows = {};
+let storage: Rows;
 const build = await thisBuild();
 // The tables have their default names, under which a developer's emulator may hold data.
 const { dynamodb, stop } = await startServices({ dynamodb: true, env: { ...process.env, DYNAMODB_ENDPOINT: '' } });
@@ -52,23 +69,22 @@ try {
   const ingest = await start('ingest', 'INGEST_ADDR');
   await start('relay', 'RELAY_ADDR');
   const fold = await start('fold-worker', 'FOLD_ADDR');
-  await post(ingest, 1, 10, 300);
+  await post(ingest, 1, 10, SMALL);
   // The first census and sweep are not idle time.
   await sleep(10_000);
   const idle = await measure(IDLE_MS / HOUR_MS, () => sleep(IDLE_MS));
   console.log('| Work | Write units | Read units | Stream reads | USD |\n| --- | ---: | ---: | ---: | --- |');
-  for (const [name, batches, events, bytes] of [
-    ['an event of 300 bytes, 500 at a time', 2, 500, 300],
-    ['an event of 300 bytes, sent singly', 30, 1, 300],
-    ['an event of 2 KB, 500 at a time', 1, 500, 2000],
-  ] as const)
-    reportRow(
-      name,
-      await measure(batches * events, () => post(ingest, batches, events, bytes), idle),
-      1e6,
-      'a million',
-    );
-  const repeat = async () => assert.equal((await send(ingest, sent - 500, 500, 2000)).duplicates, 500);
+  const reportPosts = async (name: string, batches: number, events: number, shape: Shape): Promise<void> => {
+    const cost = await measure(batches * events, () => post(ingest, batches, events, shape), idle);
+    reportRow(name, cost, 1e6, 'a million');
+  };
+  const [storedBefore, sentBefore] = [await readStorage(direct), sent];
+  await reportPosts('an event of 300 bytes, 500 at a time', 2, 500, SMALL);
+  storage = storageRows(storedBefore, await readStorage(direct), sent - sentBefore);
+  await reportPosts('the same, of 1,000 customers', 2, 500, MANY);
+  await reportPosts('an event of 300 bytes, sent singly', 30, 1, SMALL);
+  await reportPosts('an event of 2 KB, 500 at a time', 1, 500, LARGE);
+  const repeat = async () => assert.equal((await send(ingest, sent - 500, 500, LARGE)).duplicates, 500);
   reportRow('a duplicate', await measure(500, repeat, idle), 1e6, 'a million');
   reportRow(
     `an event of 300 bytes, singly at ${STEADY.rate} a second`,
@@ -77,6 +93,9 @@ try {
     'a million',
   );
   reportRow('an idle hour', idle, 730, 'a month');
+  console.log('\n| Stored for an event | Billed bytes | USD a month for a million |\n| --- | ---: | ---: |');
+  for (const [name, { bytes, usd }] of Object.entries(storage))
+    console.log(`| ${name} | ${Number(bytes).toFixed(0)} | ${Number(usd).toFixed(2)} |`);
   for (const total of Object.keys(TABLE.totals)) await verify(fold, total);
 } finally {
   await Promise.all(servers.map((server) => server.stop()));
@@ -85,7 +104,7 @@ try {
   await stop();
   rmSync(folder, { recursive: true });
 }
-if (publishMode !== null) publish(publishMode, { 'dynamodb-costs': { rows } });
+if (publishMode !== null) publish(publishMode, { 'dynamodb-costs': { rows }, 'dynamodb-storage': { rows: storage } });
 
 async function start(app: string, address: string): Promise<string> {
   const server = await nodeServer(path.join(build.folder, 'dist/apps', app, 'main.js'), (port) => ({
@@ -126,7 +145,7 @@ async function measureSteady(ingest: string, idleHour: Cost): Promise<Cost> {
   const flow = async (events: number): Promise<void> => {
     for (let nth = 0; nth < events; nth++) {
       await sleep(Math.max(0, beganAtMs + (1000 * requests.length) / STEADY.rate - performance.now()));
-      requests.push(send(ingest, sent++, 1, 300).then(({ succeeded }) => succeeded, String));
+      requests.push(send(ingest, sent++, 1, SMALL).then(({ succeeded }) => succeeded, String));
     }
   };
   await flow(STEADY.leadEvents);
@@ -143,9 +162,9 @@ async function measureSteady(ingest: string, idleHour: Cost): Promise<Cost> {
 }
 
 /** Sends each batch when the one before is folded. */
-async function post(ingest: string, batches: number, events: number, bytes: number): Promise<void> {
+async function post(ingest: string, batches: number, events: number, shape: Shape): Promise<void> {
   for (let batch = 0; batch < batches; batch++) {
-    assert.equal((await send(ingest, sent, events, bytes)).succeeded, events);
+    assert.equal((await send(ingest, sent, events, shape)).succeeded, events);
     sent += events;
     await untilFolded();
   }
@@ -159,15 +178,18 @@ async function untilFolded(): Promise<void> {
   while ((await folded()) !== `${sent}`) await sleep(50, undefined, { signal });
 }
 
-async function send(ingest: string, first: number, length: number, bytes: number) {
-  const text = 'x'.repeat(bytes - 90);
-  const events = Array.from({ length }, (_, nth) => ({
-    event_id: `e${first + nth}`,
-    customer: `c${(first + nth) % 10}`,
-    time: '2026-03-17T12:00:00Z',
-    amount: 1,
-    text,
-  }));
+async function send(ingest: string, first: number, length: number, { bytes, customers }: Shape) {
+  const events = Array.from({ length }, (_, nth) => {
+    const event = {
+      // As long as a UUID, because ids are stored several times.
+      event_id: `${first + nth}`.padStart(36, 'e'),
+      customer: `c${(first + nth) % customers}`,
+      time: '2026-03-17T12:00:00Z',
+      amount: 1,
+      text: '',
+    };
+    return { ...event, text: 'x'.repeat(bytes - JSON.stringify(event).length) };
+  });
   const headers = { 'content-type': 'application/json' };
   const response = await fetch(`${ingest}/v1/ingest?table=calls`, {
     method: 'POST',
@@ -186,12 +208,13 @@ function reportRow(name: string, cost: Cost, times: number, per: string): void {
 }
 
 async function verify(fold: string, total: string): Promise<void> {
-  const { documents } = await getJson<{ documents: { fields: { body: { count: number } } }[] }>(
-    `${fold}/v1/streams/0.calls/documents/${total}`,
-  );
-  assert.equal(
-    documents.reduce((sum, { fields }) => sum + fields.body.count, 0),
-    sent,
-  );
+  let counted = 0;
+  for (let after: string | null = ''; after !== null;) {
+    const query = after === '' ? '' : `?after=${encodeURIComponent(after)}`;
+    const page: Groups = await getJson(`${fold}/v1/streams/0.calls/documents/${total}${query}`);
+    for (const { fields } of page.documents) counted += fields.body.count;
+    after = page.next;
+  }
+  assert.equal(counted, sent);
   console.log(`\nthe total ${total} counts all ${sent} events`);
 }

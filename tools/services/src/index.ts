@@ -23,3 +23,4 @@ export * from './releases.ts';
 export { Server, startOnFreePort } from './server.ts';
 export * from './services.ts';
 export { TcpProxy } from './tcp-proxy.ts';
+export { itemBytes } from './write-units.ts';

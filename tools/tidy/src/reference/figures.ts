@@ -83,6 +83,11 @@ const COLUMNS = {
     'Stream reads': '{polls}',
     USD: '{usd} {per}',
   },
+  'dynamodb-storage': {
+    'Stored for an event of 300 bytes': '{name}',
+    'Billed bytes': '{bytes}',
+    'USD a month for a million events': '{usd}',
+  },
   partitions: {
     Table: '{name}',
     'Events a second': '{rate}',
@@ -112,7 +117,7 @@ export function figureBlocks(source: SourceFile): Record<string, Blocks> {
       ...tables('cores', 'spread', 'large'),
       'figures-units': steadyUnits(figures),
     },
-    'docs/operating/dynamodb.md': tables('dynamodb-costs'),
+    'docs/operating/dynamodb.md': tables('dynamodb-costs', 'dynamodb-storage'),
     'docs/internals/scale.md': tables('partitions'),
   };
 }
@@ -161,8 +166,9 @@ function summary(figures: Figures): string {
     quietTenants(figures),
     topTen('daily', 'one event'),
     topTen('busy', '100 events'),
+    dynamodbBatches(figures),
   ];
-  const sources = [figures['whole-path'], figures.steady, figures.spread, figures.queries];
+  const sources = [figures['whole-path'], figures.steady, figures.spread, figures.queries, figures['dynamodb-costs']];
   return `${table(['Load', 'Tidemark', 'In comparison'], rows)}\n\n${caption(sources)}`;
 }
 
@@ -173,6 +179,18 @@ function quietTenants({ spread, steady }: Figures): string[] {
     '25 single events a second of 500 tenants, Postgres',
     `${format(read(spread, 'Postgres, 25', 'cores'))} cores`,
     `${format(ratio)} x the transactions per event of the row above`,
+  ];
+}
+
+/** A plain design puts the event and updates its total, which takes two write units. */
+function dynamodbBatches({ 'dynamodb-costs': costs }: Figures): string[] {
+  const rows = ['an event of 300 bytes, 500 at a time', 'the same, of 1,000 customers'];
+  const range = (divisor: number): string =>
+    rows.map((row) => format(read(costs, row, 'write') / divisor)).join(' to ');
+  return [
+    'Batches of 10 to 1,000 customers, DynamoDB',
+    `${range(1)} write units an event`,
+    `${range(2)} x the units of a plain put and update`,
   ];
 }
 
