@@ -73,6 +73,12 @@ const becomes = (page: Page, expression: string, value: unknown) =>
   untilPasses(async () => expect(await page.evaluate(expression)).toEqual(value));
 const allFolded = (page: Page) =>
   becomes(page, 'Object.keys(localStorage).some((key) => /op:|pushed:/.test(key))', false);
+const COUNT_BACKED_UP = `new Promise((resolve) => {
+  indexedDB.open('tidemark.backup').onsuccess = ({ target: { result: database } }) => {
+    database.transaction('records').objectStore('records').count().onsuccess = ({ target }) => resolve(target.result);
+    database.close();
+  };
+})`;
 
 deviceTest('only three of thirteen lists hold a connection, and all load, save and follow', async (device) => {
   const page = await openTab(device);
@@ -135,6 +141,8 @@ deviceTest(
     for (const id of 'abcde') notes.set(id, 'text', 'x'.repeat(20_000));
     for (let nth = 0; nth < 50; nth++) items.set('line' + nth, 'title', 'Tea');`);
     await allFolded(page);
+    // A pushed op leaves the backup a moment later. Until then, a new tab would count it as unsent.
+    await becomes(page, COUNT_BACKED_UP, 0);
     const typing = `isOffline = true; for (keys = 0; ; keys++) notes.set('a', 'text', 'x'.repeat(20_001 + keys))`;
     await expect(page.evaluate(typing)).rejects.toThrow('quota');
     const keys = Number(await page.evaluate('keys'));
