@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
-import { ELEVENTH_RELEASE, LAST_RELEASE, NINTH_RELEASE, TENTH_RELEASE } from '@tidemark/tools-services';
+import { NINTH_RELEASE, releasesFrom } from '@tidemark/tools-services';
 import { Application, type BrowserContext, type Page, sharedBrowser } from '../testing/application.ts';
 import { Deployment, untilPasses } from '../testing/deployment.ts';
 import { buildRelease, current } from '../testing/release.ts';
@@ -12,7 +12,7 @@ import { buildServices } from '../testing/service-process.ts';
 
 jest.setTimeout(300_000);
 
-const RELEASES = [NINTH_RELEASE, TENTH_RELEASE, ELEVENTH_RELEASE, LAST_RELEASE] as const;
+const RELEASES = releasesFrom(NINTH_RELEASE);
 const site = new Deployment(null, current);
 const withBrowser = sharedBrowser();
 const clients: Record<string, string> = {};
