@@ -3,7 +3,7 @@ import { systemSleeper as sleeper } from '@tidemark/service-kit/system';
 import { parsePartitionName, partitionNames, streamName } from '@tidemark/wire';
 import type { StreamEnds } from '@tidemark/wire/responses';
 import { targetOf, targetOptions, TENANT_OPTION } from '../context/contexts.ts';
-import { findTable } from '../ingest/table.ts';
+import { findTable } from '../reading/table.ts';
 import { streamRoute } from '../kit/api.ts';
 import { type Call, type Command, wholeOption } from '../kit/command.ts';
 import { ENDPOINT_OPTION, hasConditionalWrites } from '../kit/place.ts';

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { writeMembers, writeTable } from '../table/files.ts';
+import { writeMembers, writeTable } from '../kit/table-files.ts';
 import { growthNotes } from './growth.ts';
 
 test.each([

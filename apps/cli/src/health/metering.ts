@@ -2,7 +2,7 @@ import { someOf } from '@tidemark/kernel/shortened';
 import { tablesFolderOf } from '@tidemark/service-kit/store-defaults';
 import { LENIENT_RULES, parseTenant, settingsFolder } from '@tidemark/tables/files';
 import { streamName } from '@tidemark/wire';
-import { findRisks } from '../table/risks.ts';
+import { findRisks } from './risks.ts';
 import type { Finding } from './findings.ts';
 
 /** Notes the tables whose totals a renamed field would falsify. Services report unreadable files. */

@@ -15,7 +15,7 @@ import type {
   WorkerStatus,
 } from '@tidemark/wire/responses';
 import type { Service } from '../kit/addresses.ts';
-import type { Api, Int64, Read } from '../kit/api.ts';
+import type { Api, Read } from '../kit/api.ts';
 import { jumpsAt } from '../fold/fold.ts';
 import { rejectsIn } from './rejects.ts';
 import { findReplicas, mergeTableFiles, mergeWorkers, NEW_CONNECTION, readReplicas, union } from './replicas.ts';
@@ -275,6 +275,3 @@ export async function healthOf(api: Api, timeoutMs = PROBE_MS_MAX): Promise<Heal
 export function skewOf(theirsMs: number, fromMs: number, untilMs: number): number | null {
   return Number.isNaN(theirsMs) ? null : theirsMs - Math.min(Math.max(theirsMs, fromMs), untilMs);
 }
-
-export const sum = (numbers: readonly (Int64 | bigint)[]): bigint =>
-  numbers.reduce<bigint>((total, number) => total + BigInt(number), 0n);

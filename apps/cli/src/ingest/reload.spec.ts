@@ -3,7 +3,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { json, listenPlainly } from '@tidemark/service-kit/plain';
 import { Api } from '../kit/api.ts';
-import { writeTable } from '../table/files.ts';
+import { writeTable } from '../kit/table-files.ts';
 import { waitForReload } from './reload.ts';
 
 const folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-reload-'));

@@ -2,9 +2,8 @@ import { existsSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
 import type { Api } from '../kit/api.ts';
 import { complain, EXIT, Problem } from '../kit/terminal.ts';
-import { fileOf, readTable, type TablePlace } from '../table/files.ts';
-import { revisionOf } from '../table/removal.ts';
-import { findTable } from './table.ts';
+import { fileOf, readTable, type TablePlace, revisionOf } from '../kit/table-files.ts';
+import { findTable } from '../reading/table.ts';
 
 /** Ingest applies a changed file within 5 seconds. */
 const RELOAD_MS_MAX = 7000;

@@ -7,10 +7,10 @@ import type { Target } from '../context/contexts.ts';
 import type { Api } from '../kit/api.ts';
 import { retrying } from '../kit/retrying-api.ts';
 import { type Progress, usage } from '../kit/terminal.ts';
-import { requestTotal } from '../query/request.ts';
+import { requestTotal } from '../reading/total-request.ts';
 import { relayReader } from '../reading/services.ts';
 import { waitForFold } from '../reading/wait.ts';
-import type { Table } from './table.ts';
+import type { Table } from '../reading/table.ts';
 import { waitForTotals } from './wait.ts';
 
 /** A total that counts by the events' own time. */

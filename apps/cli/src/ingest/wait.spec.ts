@@ -1,5 +1,5 @@
 import { listenPlainly } from '@tidemark/service-kit/plain';
-import type { Table } from './table.ts';
+import type { Table } from '../reading/table.ts';
 import { waitForTotals, waitUntilFolded, warningsAbout } from './wait.ts';
 import { Api } from '../kit/api.ts';
 import { retrying } from '../kit/retrying-api.ts';

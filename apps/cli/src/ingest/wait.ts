@@ -3,13 +3,12 @@ import { setTimeout } from 'node:timers/promises';
 import { withoutRollups } from '@tidemark/tables/rollups';
 import type { FoldedThrough, Intake, ParkedOps, StreamEnds, Watermark } from '@tidemark/wire/responses';
 import { readWarningHeader } from '@tidemark/wire/warning-header';
-import { sum } from '../health/survey.ts';
-import { type Api, segment, streamRoute, type Read } from '../kit/api.ts';
+import { type Api, segment, streamRoute, type Read, sum } from '../kit/api.ts';
 import { waitForQueue } from '../kit/queue.ts';
 import { EXIT, Problem, type Progress } from '../kit/terminal.ts';
 import { topicOf } from '../reading/pages.ts';
 import { marksIn, waitForFold } from '../reading/wait.ts';
-import type { Table } from './table.ts';
+import type { Table } from '../reading/table.ts';
 import type { LastOps } from './upload.ts';
 
 const WAIT_SECS = 2;

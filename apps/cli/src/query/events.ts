@@ -14,7 +14,7 @@ import type { Api } from '../kit/api.ts';
 import { complain, EXIT, flush, Problem, sayAll, usage, withProgress } from '../kit/terminal.ts';
 import { type DocumentSource, topicOf } from '../reading/pages.ts';
 import { readTableLog } from '../reading/table-log.ts';
-import { fetchWatermark, requestTotal } from './request.ts';
+import { fetchWatermark, requestTotal } from '../reading/total-request.ts';
 import { isEventSelector } from './verdict.ts';
 
 type Time = Pick<NonNullable<QueryScope['period']>, 'field' | 'zone'>;

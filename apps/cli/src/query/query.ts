@@ -19,7 +19,7 @@ import { DocumentWarnings } from '../reading/notes.ts';
 import { topicOf } from '../reading/pages.ts';
 import { connectServices, waitApisOf } from '../reading/services.ts';
 import { printRows } from './print.ts';
-import { fetchWatermark, requestTotal } from './request.ts';
+import { fetchWatermark, requestTotal } from '../reading/total-request.ts';
 import { printVerdict, suggestRecovery } from './verdict.ts';
 
 export const query: Command = {

@@ -1,8 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { lowest } from '@tidemark/kernel';
 import type { FoldedThrough, NotFolded, Watermark } from '@tidemark/wire/responses';
-import { sum } from '../health/survey.ts';
-import { type Api, type Read, streamRoute } from '../kit/api.ts';
+import { type Api, type Read, streamRoute, sum } from '../kit/api.ts';
 import { ProgressTimeout } from '../kit/queue.ts';
 import { type Progress, withProgress } from '../kit/terminal.ts';
 

@@ -12,6 +12,7 @@ import type { CommandSettings } from '@tidemark/stores/settings';
 import type { Call } from '../kit/command.ts';
 import { holdFolder } from '../kit/data-folder.ts';
 import { messageOf, say, sayJson, withProgress } from '../kit/terminal.ts';
+import { isOpenElsewhere } from '../kit/open-elsewhere.ts';
 
 interface Copy {
   readonly from: string;
@@ -172,24 +173,6 @@ function refuseBesideOriginal(note: BackupNote | null, archive: string | undefin
     throw new Error(
       `the original log ${note.log} is in use, and would lose its archive: stop its services, or add --leave-archive`,
     );
-}
-
-/**
- * Returns true if another process has the database open. Each process holds a shared lock for as long as it has it
- * open.
- */
-export function isOpenElsewhere(file: string): boolean {
-  if (!existsSync(file) || !existsSync(`${file}-shm`)) return false;
-  const db = new Sqlite(file, { timeout: 0 });
-  try {
-    db.exec('PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE; ROLLBACK');
-    return false;
-  } catch (error) {
-    // A damaged original is the usual reason for a restore.
-    return String((error as { code?: unknown }).code).startsWith('SQLITE_BUSY');
-  } finally {
-    db.close();
-  }
 }
 
 const staged = (file: string): string => `${file}.restoring`;

@@ -25,8 +25,9 @@ import {
   withProgress,
 } from '../kit/terminal.ts';
 import { openLogToWrite, openServiceViews, STORE_OPTIONS, writerSettings } from '../wiring.ts';
-import { copyBackup, isOpenElsewhere } from './files.ts';
+import { copyBackup } from './files.ts';
 import { forgottenIdsWarning } from './forgotten-ids.ts';
+import { isOpenElsewhere } from '../kit/open-elsewhere.ts';
 
 /** No service runs yet, so `verify` need not spare the stores. */
 const VERIFY_MIB_PER_SEC = '100000';

@@ -4,8 +4,9 @@ import { ALL_SERVICES, SERVICES } from '../kit/addresses.ts';
 import { type Command, wholeOption } from '../kit/command.ts';
 import { apisOf, targetOptions } from '../context/contexts.ts';
 import { flowFindings, unreadStreams } from '../health/findings.ts';
-import { type Health, type Stream, sum, type Survey, survey } from '../health/survey.ts';
+import { type Health, type Stream, type Survey, survey } from '../health/survey.ts';
 import { complain, EXIT, say, sayJson, sayTable, shortened, withProgress } from '../kit/terminal.ts';
+import { sum } from '../kit/api.ts';
 
 export const status: Command = {
   summary: 'show services, queues and streams, and whatever stops or drops data, on one screen',

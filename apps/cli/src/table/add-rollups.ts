@@ -4,9 +4,8 @@ import { streamName } from '@tidemark/wire';
 import type { Call } from '../kit/command.ts';
 import { EXIT, Problem, say, sayAll, sayJson, usage } from '../kit/terminal.ts';
 import { folderOfTables, REBUILD_COST, tenantOf } from './commands.ts';
-import { fileOf, readTable, refuseInvalid, replaceTable, totalsIn, UNWRITTEN } from './files.ts';
+import { fileOf, readTable, refuseInvalid, replaceTable, totalsIn, UNWRITTEN, revisionOf } from '../kit/table-files.ts';
 import { checkNextRevision } from './in-effect.ts';
-import { revisionOf } from './removal.ts';
 import { explainMissingRollups, findMissingRollups, withoutTotals, withRollups } from './rollups.ts';
 
 const NO_ROLLUPS = 'only a total by minute, hour or day has them, and not one with --first-arrival';

@@ -6,8 +6,8 @@ import { parseFieldPath } from '@tidemark/views';
 import { streamName } from '@tidemark/wire';
 import { shellCommand } from '../kit/shell.ts';
 import { complain } from '../kit/terminal.ts';
-import type { TablePlace } from './files.ts';
-import { findRisks } from './risks.ts';
+import type { TablePlace } from '../kit/table-files.ts';
+import { findRisks } from '../health/risks.ts';
 
 const BY_ARRIVAL =
   'this total counts by arrival, so imported history falls into the period of the import: ' +

@@ -5,7 +5,7 @@ import { meteringNotes } from '../health/metering.ts';
 import { EXIT } from '../kit/terminal.ts';
 import { pastedArgs, type Printed, printedBy } from '../testing/printed.ts';
 import { createTableFolder, removeTableFolder, table } from '../testing/table-folder.ts';
-import { readTable, type TablePlace, writeTable } from './files.ts';
+import { readTable, type TablePlace, writeTable } from '../kit/table-files.ts';
 
 let place: TablePlace;
 

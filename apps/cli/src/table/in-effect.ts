@@ -10,8 +10,8 @@ import type { Service } from '../kit/addresses.ts';
 import { type Api, type Read, streamRoute } from '../kit/api.ts';
 import type { Call } from '../kit/command.ts';
 import { complain, EXIT, Problem } from '../kit/terminal.ts';
-import { fileOf, type Members, parseRules, type TablePlace, UNWRITTEN } from './files.ts';
-import { hasDeletedOps, revisionOf } from './removal.ts';
+import { fileOf, type Members, parseRules, type TablePlace, UNWRITTEN, revisionOf } from '../kit/table-files.ts';
+import { hasDeletedOps } from './removal.ts';
 
 /** An edit of a file should not wait long for services that may not run. */
 const BRIEFLY = { timeoutMs: 5000 };

@@ -6,7 +6,7 @@ import { type Api, streamRoute } from '../kit/api.ts';
 import type { Call } from '../kit/command.ts';
 import { complain, confirmByTyping, Problem, say, sayJson, usage } from '../kit/terminal.ts';
 import { folderOfTables, tenantOf, warnOfLatest } from './commands.ts';
-import { type Members, readTable, refuseInvalid, replaceTable, totalsIn } from './files.ts';
+import { type Members, readTable, refuseInvalid, replaceTable, totalsIn } from '../kit/table-files.ts';
 
 /** What the relay knows of a table. */
 interface Stored {

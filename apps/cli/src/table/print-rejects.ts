@@ -14,7 +14,7 @@ import { complain, EXIT, Problem, sayRaw, usage, withProgress } from '../kit/ter
 import { readTableLog } from '../reading/table-log.ts';
 import { readToHead } from '../reading/to-head.ts';
 import { folderOfTables, tenantOf } from './commands.ts';
-import { fileOf, parseTable, readTable } from './files.ts';
+import { fileOf, parseTable, readTable } from '../kit/table-files.ts';
 import { RejectReview } from './reject-review.ts';
 import { isPrinted, type RejectOutcome, RejectsReport } from './rejects-report.ts';
 

@@ -6,7 +6,7 @@ import { json, listenPlainly } from '@tidemark/service-kit/plain';
 import { leftRejectsNotes } from '../health/growth.ts';
 import { meteringNotes } from '../health/metering.ts';
 import { type Printed, printedBy } from '../testing/printed.ts';
-import { readTable, type TablePlace, writeMembers, writeTable } from './files.ts';
+import { readTable, type TablePlace, writeMembers, writeTable } from '../kit/table-files.ts';
 
 const TABLE = { id_field: 'id', require_id: true, totals: { usage: { by: ['customer'], sum: ['n'] } } };
 const like = expect.stringMatching;

@@ -4,9 +4,9 @@ import { streamName } from '@tidemark/wire';
 import type { Call } from '../kit/command.ts';
 import { EXIT, Problem, sayAll, sayJson, usage } from '../kit/terminal.ts';
 import { folderOfTables, listOf, tenantOf } from './commands.ts';
-import { fileOf, parseTable, readTable, type TablePlace, UNWRITTEN, writeTable } from './files.ts';
+import { fileOf, parseTable, readTable, type TablePlace, UNWRITTEN, writeTable } from '../kit/table-files.ts';
 import { printRejects } from './print-rejects.ts';
-import { hasTableNamedLikeRejects, NAME_TAKEN } from './risks.ts';
+import { hasTableNamedLikeRejects, NAME_TAKEN } from '../health/risks.ts';
 
 const PRINT_OPTIONS = ['new-ids', 'skip-retries', 'invoices', 'where', 'endpoint'];
 

@@ -5,7 +5,7 @@ import { targetOf } from '../context/contexts.ts';
 import { type Api, type Request, streamRoute } from '../kit/api.ts';
 import type { Call } from '../kit/command.ts';
 import { complain, confirmByTyping, Problem } from '../kit/terminal.ts';
-import type { Members, TablePlace } from './files.ts';
+import { type Members, type TablePlace, revisionOf } from '../kit/table-files.ts';
 
 export interface PlannedRemoval {
   /** The new `discard` of the table's file. */
@@ -13,8 +13,6 @@ export interface PlannedRemoval {
   /** What the fold-worker will do. */
   readonly outcome: string;
 }
-
-export const revisionOf = ({ revision = 0 }: Members): number => Number(JSON.stringify(revision));
 
 /**
  * Asks for confirmation if `kind`, which `revision` removes, is the last copy of its events. The fold-worker enforces

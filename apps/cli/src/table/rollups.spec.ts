@@ -1,6 +1,6 @@
 import { EXIT } from '../kit/terminal.ts';
 import { createTableFolder, removeTableFolder, table } from '../testing/table-folder.ts';
-import { readTable, type TablePlace, totalsIn, writeTable } from './files.ts';
+import { readTable, type TablePlace, totalsIn, writeTable } from '../kit/table-files.ts';
 
 const [MONTH, DAY, ALL] = ['usage--rollup-month', 'usage--rollup-day', 'usage--rollup-all'];
 const BY_DAY = 'total calls usage --every day --time at --by customer';

@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { writeTable } from './files.ts';
+import { writeTable } from '../kit/table-files.ts';
 import { ensureSecret, newSender, refuseNameOfRejects, senderMembers } from './sender.ts';
 
 let root: string;

@@ -15,7 +15,7 @@ import { secretsFolderOf } from '@tidemark/tables/files';
 import { keysIn } from '@tidemark/tables/secrets';
 import { escapeToken, streamName } from '@tidemark/wire';
 import { localUrl, SERVICES } from '../kit/addresses.ts';
-import { fileOf, type Members, readTable, type TablePlace } from './files.ts';
+import { fileOf, type Members, readTable, type TablePlace } from '../kit/table-files.ts';
 import { complain, messageOf, Problem, usage } from '../kit/terminal.ts';
 
 /** What `table add --sender` sets up. */

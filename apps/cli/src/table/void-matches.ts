@@ -13,7 +13,7 @@ import { type EventFields, isEventOf, streamName } from '@tidemark/wire';
 import type { Api } from '../kit/api.ts';
 import { type Progress, shortened } from '../kit/terminal.ts';
 import { readTableLog } from '../reading/table-log.ts';
-import type { TablePlace } from './files.ts';
+import type { TablePlace } from '../kit/table-files.ts';
 
 const SAMPLES_MAX = 5;
 

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { json, listenPlainly } from '@tidemark/service-kit/plain';
 import { tablesReport } from '@tidemark/tables';
 import { type Printed, printedBy } from '../testing/printed.ts';
-import { fileOf, parseRules, readTable, type TablePlace, writeTable } from './files.ts';
+import { fileOf, parseRules, readTable, type TablePlace, writeTable } from '../kit/table-files.ts';
 
 const like = expect.stringMatching;
 const TABLE = { revision: 1, totals: { usage: { by: [] } } };

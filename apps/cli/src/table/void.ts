@@ -33,9 +33,10 @@ import {
   replaceTable,
   type TablePlace,
   UNWRITTEN,
-} from './files.ts';
+  revisionOf,
+} from '../kit/table-files.ts';
 import { findOutdated, listInEffect, shownRevisionOf } from './in-effect.ts';
-import { hasDeletedOps, revisionOf } from './removal.ts';
+import { hasDeletedOps } from './removal.ts';
 import { Matches } from './void-matches.ts';
 
 /** An entry of `void`, as the table's file has it. */

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { type TablePlace, writeTable } from '../table/files.ts';
+import { type TablePlace, writeTable } from '../kit/table-files.ts';
 import { type Printed, printedBy } from './printed.ts';
 
 /** The commands must not find the services of a developer's `npm start`. */

@@ -1,7 +1,7 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { writeTable } from '../table/files.ts';
+import { writeTable } from '../kit/table-files.ts';
 import { printedBy } from '../testing/printed.ts';
 import { forwardingFindings } from './forwarding.ts';
 

@@ -8,7 +8,7 @@ import { ENV_FILE } from '../config.ts';
 import { type Call, wholeOption } from '../kit/command.ts';
 import { EXIT, messageOf, Problem, sayAll, sayJson, usage } from '../kit/terminal.ts';
 import { folderOfTables } from '../table/commands.ts';
-import { type Members, parseExactly, writeMembers } from '../table/files.ts';
+import { type Members, parseExactly, writeMembers } from '../kit/table-files.ts';
 import { ensureSecret } from '../table/sender.ts';
 import { checkForwarding, payloadNotes } from './forwarding.ts';
 

@@ -7,7 +7,7 @@ import { HEADER_FIELDS, SCHEMES, SIGNED_FORMATS, type SignedFormat } from '@tide
 import { error, type Finding, warning } from '../health/findings.ts';
 import { isLoopbackAddress } from '../kit/addresses.ts';
 import { messageOf, usage } from '../kit/terminal.ts';
-import { type Members, readTable } from '../table/files.ts';
+import { type Members, readTable } from '../kit/table-files.ts';
 
 interface Forwarding {
   readonly stream: string;

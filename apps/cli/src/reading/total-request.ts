@@ -5,8 +5,8 @@ import { readWarningHeader } from '@tidemark/wire/warning-header';
 import { type Api, type ApiResponse, type Read, segment, streamRoute } from '../kit/api.ts';
 import { ProgressTimeout } from '../kit/queue.ts';
 import { withProgress } from '../kit/terminal.ts';
-import { bodyOf, type DocumentSource } from '../reading/pages.ts';
-import { waitForRebuild } from '../reading/wait.ts';
+import { bodyOf, type DocumentSource } from './pages.ts';
+import { waitForRebuild } from './wait.ts';
 
 const TIMEOUT_MS = 600_000;
 

@@ -2,8 +2,8 @@ import { existsSync } from 'node:fs';
 import { rejectsTable, writtenIdField } from '@tidemark/tables';
 import type { TableFile } from '@tidemark/tables/files';
 import { parseWhere, parseFieldPath } from '@tidemark/views';
-import { isRequired, type Schema, suggestedType, suggestType } from '../ingest/table.ts';
-import { fileOf, type TablePlace } from './files.ts';
+import { isRequired, type Schema, suggestedType, suggestType } from '../reading/table.ts';
+import { fileOf, type TablePlace } from '../kit/table-files.ts';
 
 /** A way in which a sender's change would falsify the totals of a table without any warning. */
 export interface Risk {

@@ -14,7 +14,7 @@ import { fileText } from '@tidemark/kernel';
 import type { FoldRules } from '@tidemark/tables';
 import { LENIENT_RULES, parseTenant, readSettingsText, type TableFile, tableFileName } from '@tidemark/tables/files';
 import { JsonObject } from '@tidemark/wire';
-import { EXIT, messageOf, Problem, rawJSON } from '../kit/terminal.ts';
+import { EXIT, messageOf, Problem, rawJSON } from './terminal.ts';
 
 /** The content of a table's file. Numbers are opaque, so that they are written again with all their digits. */
 export type Members = Readonly<Record<string, unknown>>;
@@ -136,3 +136,5 @@ function laidOut(value: unknown, indent = ''): string {
   const lines = parts.map((part) => inner + part).join(',\n');
   return isArray ? `[\n${lines}\n${indent}]` : `{\n${lines}\n${indent}}`;
 }
+
+export const revisionOf = ({ revision = 0 }: Members): number => Number(JSON.stringify(revision));
