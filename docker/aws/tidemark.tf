@@ -153,7 +153,7 @@ data "aws_iam_policy_document" "relay" {
       "dynamodb:ConditionCheckItem",
       "dynamodb:DescribeContinuousBackups",
     ]
-    resources = [aws_dynamodb_table.ops.arn]
+    resources = ["${aws_dynamodb_table.ops.arn}*"]
   }
 
   statement {
@@ -165,7 +165,7 @@ data "aws_iam_policy_document" "relay" {
       "dynamodb:PutItem",
       "dynamodb:DescribeContinuousBackups",
     ]
-    resources = [aws_dynamodb_table.registry.arn]
+    resources = ["${aws_dynamodb_table.registry.arn}*"]
   }
 }
 
@@ -180,7 +180,7 @@ data "aws_iam_policy_document" "relay_operator" {
       "dynamodb:Scan",
       "dynamodb:DeleteItem",
     ]
-    resources = [aws_dynamodb_table.ops.arn]
+    resources = ["${aws_dynamodb_table.ops.arn}*"]
   }
 
   statement {
@@ -188,14 +188,14 @@ data "aws_iam_policy_document" "relay_operator" {
       "dynamodb:Scan",
       "dynamodb:DeleteItem",
     ]
-    resources = [aws_dynamodb_table.registry.arn]
+    resources = ["${aws_dynamodb_table.registry.arn}*"]
   }
 
   statement {
     actions = [
       "dynamodb:Scan",
     ]
-    resources = [aws_dynamodb_table.dedupe.arn]
+    resources = ["${aws_dynamodb_table.dedupe.arn}*"]
   }
 }
 
@@ -213,7 +213,7 @@ data "aws_iam_policy_document" "ingest" {
       "dynamodb:DeleteItem",
       "dynamodb:BatchWriteItem",
     ]
-    resources = [aws_dynamodb_table.dedupe.arn]
+    resources = ["${aws_dynamodb_table.dedupe.arn}*"]
   }
 }
 
@@ -231,7 +231,7 @@ data "aws_iam_policy_document" "fold_worker" {
       "dynamodb:BatchGetItem",
       "dynamodb:Scan",
     ]
-    resources = [aws_dynamodb_table.ops.arn]
+    resources = ["${aws_dynamodb_table.ops.arn}*"]
   }
 
   statement {
@@ -240,7 +240,7 @@ data "aws_iam_policy_document" "fold_worker" {
       "dynamodb:GetShardIterator",
       "dynamodb:GetRecords",
     ]
-    resources = ["${aws_dynamodb_table.ops.arn}/stream/*"]
+    resources = ["${aws_dynamodb_table.ops.arn}*/stream/*"]
   }
 
   statement {
@@ -249,7 +249,7 @@ data "aws_iam_policy_document" "fold_worker" {
       "dynamodb:GetItem",
       "dynamodb:PutItem",
     ]
-    resources = [aws_dynamodb_table.registry.arn]
+    resources = ["${aws_dynamodb_table.registry.arn}*"]
   }
 
   statement {
@@ -260,7 +260,7 @@ data "aws_iam_policy_document" "fold_worker" {
       "dynamodb:PutItem",
       "dynamodb:DeleteItem",
     ]
-    resources = [aws_dynamodb_table.leases.arn]
+    resources = ["${aws_dynamodb_table.leases.arn}*"]
   }
 
   statement {
@@ -272,7 +272,7 @@ data "aws_iam_policy_document" "fold_worker" {
       "dynamodb:UpdateItem",
       "dynamodb:DeleteItem",
     ]
-    resources = [aws_dynamodb_table.views.arn]
+    resources = ["${aws_dynamodb_table.views.arn}*"]
   }
 }
 

@@ -87,11 +87,11 @@ async function notedTables() {
   return [...tables].map(([name, definition]) => [name.replace('tidemark_', ''), definition]);
 }
 
-/** The statements of a policy, each as its actions and an ARN. */
+/** The statements of a policy, each as its actions and an ARN. The star adds restored tables, such as `_ops_2`. */
 const onTables = (rights, arnOf) =>
   Object.entries(rights).map(([resource, actions]) => [
     actions.map((action) => `dynamodb:${action}`),
-    resource.replace(/^\w+/, arnOf),
+    resource.replace(/^\w+/, (table) => `${arnOf(table)}*`),
   ]);
 
 const onArchive = (actions, bucket, prefix) => [

@@ -7,6 +7,7 @@ settings:
   NATS_URL: tls://nats:4222
   TIDEMARK_NATS_REPLICAS: 3
   TIDEMARK_NATS_USER: tidemark
+  TIDEMARK_PRESTOP_SECS: 30 # the load balancer keeps calling a pod for a while after it was told to stop
 files:
   TIDEMARK_NATS_PASSWORD_FILE: { secret: nats, key: password }
   TIDEMARK_NATS_CA_FILE: { secret: nats, key: tls.crt }

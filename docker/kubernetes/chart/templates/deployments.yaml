@@ -18,7 +18,12 @@ spec:
   template:
     metadata:
       labels: {{- mustMergeOverwrite (fromYaml $selector) (.options.labels | default dict) | toYaml | nindent 8 }}
-      {{- with .options.annotations }}
+      {{- $annotations := deepCopy (.options.annotations | default dict) }}
+      {{- /* A mounted ConfigMap changes up to two minutes late, and `helm --wait` waits only for new pods. */}}
+      {{- if and $model.values.tenants (has .component (list "ingest" "fold-worker")) }}
+        {{- $_ := set $annotations "checksum/tenants" (toJson $model.values.tenants | sha256sum) }}
+      {{- end }}
+      {{- with $annotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:

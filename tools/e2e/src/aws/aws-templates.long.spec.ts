@@ -73,7 +73,7 @@ interface Policy {
 
 function rightsOf({ Statement }: Policy): string[] {
   return Statement.flatMap(({ Action, Resource }) => {
-    const place = Resource.endsWith('/stream/*') ? 'stream' : Resource.split('_').at(-1);
+    const place = Resource.endsWith('/stream/*') ? 'stream' : Resource.split('_').at(-1)?.replace('*', '');
     return [Action].flat().map((action) => action.replace('dynamodb:', `${place} `).replace('s3:', 'archive '));
   }).sort();
 }
