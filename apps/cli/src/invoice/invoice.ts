@@ -194,12 +194,15 @@ async function draft(call: Call, request: Request, ledger: Ledger): Promise<Outc
 
 /** Prints the notes and warnings. `fix` is null if the invoice may be saved. */
 async function decide(call: Call, request: Request, ledger: Ledger): Promise<{ result: Invoice; fix: string | null }> {
-  const { invoice: result, notes, verdict } = decideInvoice(await collectFacts(request.services, request, ledger));
+  const facts = await collectFacts(request.services, request, ledger);
+  const { invoice: result, notes, verdict } = decideInvoice(facts);
   for (const note of notes) complain(`note: ${note}`);
   const { tenant, table, where } = request.query;
   const invoices = request.destination !== undefined && ledger.headers.length === 0 ? null : request.destination;
   const origin = { call, stream: streamName(tenant, table), query: { where }, invoices };
-  return { result, fix: printVerdict(verdict, origin) };
+  const fix = printVerdict(verdict, origin);
+  const { findUndeployedVoids } = await import('../reading/undeployed-voids.ts');
+  return { result, fix: findUndeployedVoids({ tenant, table }, facts.watermark) ?? fix };
 }
 
 /** The first invoice fixes `--by` for its folder, so a forgotten one is cheapest to repair now. */

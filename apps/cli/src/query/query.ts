@@ -113,10 +113,14 @@ async function run(call: Call): Promise<number> {
     if (!isStrict) await notes.sayIncomplete(foldedThrough, false, { knowsLacks: true, timeoutMs: NOTES_TIMEOUT_MS });
   }
   if (!isStrict) return EXIT.ok;
-  const heldRebuild = findHeldRebuild(await fetchWatermark(source));
+  const watermark = await fetchWatermark(source);
+  const heldRebuild = findHeldRebuild(watermark);
   noteOpenRange(body.scope?.period?.to ?? parameters.to);
   const causes = [...warnings, ...findUnchecked(stream, body, unstored), ...heldRebuild];
-  const fix = printVerdict(judge(causes, accepted), origin);
+  const fixOfCauses = printVerdict(judge(causes, accepted), origin);
+  const { findUndeployedVoids } = await import('../reading/undeployed-voids.ts');
+  const topic = topicOf(stream);
+  const fix = (topic && findUndeployedVoids(topic, watermark)) ?? fixOfCauses;
   if (fix === null) return EXIT.ok;
   complain(`--strict: do not bill this result, which may be incomplete: ${fix}`);
   return EXIT.failed;

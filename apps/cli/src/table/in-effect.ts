@@ -11,6 +11,7 @@ import { type Api, type Read, streamRoute } from '../kit/api.ts';
 import type { Call } from '../kit/command.ts';
 import { complain, EXIT, Problem } from '../kit/terminal.ts';
 import { fileOf, type Members, parseRules, type TablePlace, UNWRITTEN, revisionOf } from '../kit/table-files.ts';
+import { listInEffect, shownRevisionOf } from '../reading/undeployed-voids.ts';
 import { hasDeletedOps } from './removal.ts';
 
 /** An edit of a file should not wait long for services that may not run. */
@@ -72,16 +73,6 @@ export function findOutdated(
   for (const what of lacking)
     complain(`warning: ${what}, so those events will count again: unless you undid it, get the current file`);
   return [];
-}
-
-export const shownRevisionOf = ({ revisions }: Read<Watermark>): number => revisions['(totals)'] ?? 0;
-
-export function listInEffect({ void: entries = [] }: Read<Watermark>): VoidRule[] {
-  return entries.map(({ where, arrived_from, arrived_to }) => ({
-    where,
-    arrivedFrom: arrived_from,
-    arrivedTo: arrived_to,
-  }));
 }
 
 /** A change of `own` needs no recount. Nor may the repair of an invalid file, whose totals were never loaded. */

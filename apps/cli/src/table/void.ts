@@ -35,7 +35,8 @@ import {
   UNWRITTEN,
   revisionOf,
 } from '../kit/table-files.ts';
-import { findOutdated, listInEffect, shownRevisionOf } from './in-effect.ts';
+import { listInEffect, shownRevisionOf } from '../reading/undeployed-voids.ts';
+import { findOutdated } from './in-effect.ts';
 import { hasDeletedOps } from './removal.ts';
 import { Matches } from './void-matches.ts';
 

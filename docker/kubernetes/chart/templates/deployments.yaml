@@ -23,6 +23,9 @@ spec:
       {{- if and $model.values.tenants (has .component (list "ingest" "fold-worker")) }}
         {{- $_ := set $annotations "checksum/tenants" (toJson $model.values.tenants | sha256sum) }}
       {{- end }}
+      {{- if and $model.values.webhooks (eq .component "relay") }}
+        {{- $_ := set $annotations "checksum/webhooks" (toJson $model.values.webhooks | sha256sum) }}
+      {{- end }}
       {{- with $annotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
