@@ -4,6 +4,7 @@ import { type Edit, type RuleValue } from './field.ts';
 
 /** The caller, as far as the grants of tables need it. */
 export interface IngestCaller {
+  readonly name?: string;
   readonly roles: readonly string[];
   /** Claims of its token. */
   readonly claims: Readonly<Record<string, unknown>>;
@@ -21,6 +22,8 @@ interface Requirement {
 export interface Permit {
   readonly columns: ReadonlySet<string> | null;
   readonly requirements: readonly Requirement[];
+  /** The name of the caller that has this permit. */
+  readonly caller?: string | undefined;
 }
 
 export const EVERYTHING: Permit = { columns: null, requirements: [] };
@@ -42,7 +45,7 @@ export function permitOf(grants: readonly InsertGrant[] | null, sender: IngestCa
     values: valuesOf(clause, sender.claims),
     adds: clause.kind === 'eq',
   }));
-  return { columns: grant.columns, requirements };
+  return { columns: grant.columns, requirements, caller: sender.name };
 }
 
 function valuesOf(clause: CheckClause, claims: IngestCaller['claims']): readonly RuleValue[] {

@@ -163,11 +163,16 @@ export class Rejects {
     const whole = withoutWriteKey(typeof source === 'string' ? source : Buffer.from(source).toString());
     const text = truncateForReject(whole, this.#options.eventBytesMax);
     if (text !== whole) this.#truncated = error;
+    const { permit } = this.#options;
+    const caller = isRestricted(permit) ? (permit.caller ?? '') : undefined;
+    const id = this.#identify(source, text === whole ? text : '');
     const reject: Reject = {
-      id: this.#identify(source, text === whole ? text : ''),
+      // A grant can add the customer, so equal records of two callers are separate usage.
+      id: caller === undefined ? id : hash('sha256', `${id} ${caller}`),
       error: error.slice(0, ERROR_CHARS_MAX).toWellFormed(),
       text,
       bytes: Buffer.byteLength(source),
+      caller,
     };
     return JSON.stringify(reject);
   }

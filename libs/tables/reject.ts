@@ -12,6 +12,8 @@ export interface Reject {
   readonly text: string;
   /** The size of the whole record. */
   readonly bytes: number;
+  /** Who sent it, if its grant has `columns` or `check`. The record may break that grant. */
+  readonly caller?: string | undefined;
 }
 
 const REJECT = /^\{"id":"[0-9a-f]{64}","error":"(?:[^"\\]|\\.)*","text":"/;

@@ -34,6 +34,7 @@ export interface ListedTable<Schema = unknown, Total = unknown> {
   /** Null means that ids are remembered forever. */
   retention_secs: number | null;
   ordered: boolean;
+  ignore_in_repeats?: readonly string[] | undefined;
   schema_hash: string | null;
   sender?: { format: string } | undefined;
   /** This and the following fields are copied from the table's file. */

@@ -16,6 +16,7 @@ export async function checkBeforeImport(job: ImportJob): Promise<void> {
   const { failed } = dryRun.counts;
   if (failed > 0) throw new Problem(`--strict: ${counted(failed, 'record')} cannot be imported`);
   refuseWarnings(report);
+  report.gaps?.report();
 }
 
 export function refuseWarnings({ warnings }: Report): void {

@@ -52,11 +52,16 @@ export async function printRejects(call: Call, table: string): Promise<void> {
   let printed = 0;
   let truncated = 0;
   let hasBrokenBatch = false;
+  const restricted = new Set<string>();
   for await (const page of readRejects(relay, stream, ends)) {
     found += page.length;
     const lines: string[] = [];
     for (const reject of page) {
       const exclusion = findExclusion(reject);
+      if (reject.caller !== call.values.caller) {
+        if (exclusion === null && call.values.caller === undefined) restricted.add(reject.caller!);
+        continue;
+      }
       if (exclusion === null && isTruncated(reject)) {
         truncated++;
         continue;
@@ -78,6 +83,11 @@ export async function printRejects(call: Call, table: string): Promise<void> {
 
   const gaps: string[] = [];
   if (truncated > 0) gaps.push(`left out ${counted(truncated, 'record')} of which only the beginning was kept`);
+  if (restricted.size > 0)
+    gaps.push(
+      `left out the rejects of ${[...restricted].slice(0, 10).join(', ')}, which may break their grants: print them ` +
+        "with --caller NAME, and import each file with a token that has that caller's roles and claims",
+    );
   if (BigInt(ends.floor) > BigInt(ends.erased_through ?? ends.floor))
     gaps.push(`left out the rejects through seq ${ends.floor}, which retention has deleted`);
   if (gaps.length > 0) throw new Problem([...gaps, `the others were printed; see tidemark documents ${stream}`]);

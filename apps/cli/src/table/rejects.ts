@@ -8,7 +8,7 @@ import { fileOf, parseTable, readTable, type TablePlace, UNWRITTEN, writeTable }
 import { printRejects } from './print-rejects.ts';
 import { hasTableNamedLikeRejects, NAME_TAKEN } from '../health/risks.ts';
 
-const PRINT_OPTIONS = ['new-ids', 'skip-retries', 'invoices', 'where', 'endpoint'];
+const PRINT_OPTIONS = ['new-ids', 'skip-retries', 'invoices', 'where', 'caller', 'endpoint'];
 
 export async function rejects(call: Call): Promise<void> {
   const [table, action] = call.args;

@@ -113,6 +113,7 @@ export const table: CommandGroup = {
         'skip-retries': "with --new-ids: leave out records that repeat an id and its usage; reads the table's log",
         'invoices PLACE': 'with print: leave out the rejects that the invoices in this folder or bucket have accepted',
         'where JSON': 'with print: leave out the rejects outside this filter and the filters of --invoices',
+        'caller NAME': 'with print: only the rejects of this caller, whose grant has columns or check',
         ...ENDPOINT_OPTION,
         ...targetOptions('relay'),
       },
