@@ -29,6 +29,10 @@ test('an empty variable keeps a setting of the file away', () => {
   expect(load('TIDEMARK_STORE=postgres', { TIDEMARK_STORE: '' }).env).toEqual({ TIDEMARK_STORE: '' });
 });
 
+test('a blank value does not take the next line', () => {
+  expect(load('SECRET= \n\nTIDEMARK_DATA=d\n').env).toEqual({ TIDEMARK_DATA: 'd' });
+});
+
 test('the file of another program changes nothing', () => {
   expect(load('DATABASE_URL=mysql://h/d')).toEqual({
     env: {},

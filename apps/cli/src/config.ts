@@ -43,7 +43,8 @@ export function loadEnvFile(env: NodeJS.ProcessEnv, file: string = ENV_FILE): En
 
 function readEnvFile(file: string): NodeJS.Dict<string> {
   try {
-    return parseEnv(fileText(readFileSync(file)));
+    // If only white space follows `=`, Node takes the next line as the value.
+    return parseEnv(fileText(readFileSync(file)).replace(/=[ \t]+$/gm, '='));
   } catch (error) {
     throw usage(
       `cannot read the settings in ${file}: ${messageOf(error)}; fix the file, or run this in another folder`,
