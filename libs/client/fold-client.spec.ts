@@ -98,6 +98,13 @@ test('FLD-8: conditions keep all digits, and an undefined one is not left out', 
   );
 });
 
+test('FLD-8: a list keeps all digits, and takes null but not undefined', async () => {
+  const { fold, service } = foldOf(() => httpResponse(200, '{"documents":[],"next":null,"folded_through":7}'));
+  await fold.documents('s', 'k', { where: { id: [2n ** 63n, null] } });
+  expect(new URL(service.seen[0]!.url).searchParams.get('where')).toBe('{"id":[9223372036854775808,null]}');
+  await expect(fold.documents('s', 'k', { where: { id: [undefined] } })).rejects.toThrow(TypeError);
+});
+
 test('FLD-8: a read can require a seq, and is late when it is not folded in time', async () => {
   const { fold, service } = foldOf(() => late(7));
   expect(await fold.document('s', 'k', 'x', { minSeq: 8n, waitSecs: 3 })).toEqual({ kind: 'late', foldedThrough: 7n });

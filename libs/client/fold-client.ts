@@ -78,8 +78,8 @@ export interface ListOptions extends ReadOptions {
   readonly after?: string | null;
   /**
    * Selects only the documents whose fields meet all of these conditions, such as
-   * `{ shop: 'corner', size: { gte: 2, lt: 10 } }`. For records, name their members, and nested ones by a JSON pointer:
-   * `{ '/order/id': 7 }`. A bigint keeps all its digits.
+   * `{ shop: ['corner', null], size: { gte: 2, lt: 10 } }`. For records, name their members, and nested ones by a JSON
+   * pointer: `{ '/order/id': 7 }`. A bigint keeps all its digits.
    */
   readonly where?: Readonly<Record<string, unknown>>;
   readonly limit?: number;
@@ -260,10 +260,17 @@ function saysMissing({ body }: HttpResponse, kind: string, id: string): boolean 
 function whereText(value: unknown): string {
   if (typeof value === 'bigint') return String(value);
   if (value instanceof JsonNumber) return value.text;
-  if (typeof value !== 'object' || value === null || Array.isArray(value) || 'toJSON' in value)
-    return JSON.stringify(value) ?? 'null';
+  if (Array.isArray(value)) return `[${Array.from(value, listedText).join()}]`;
+  if (typeof value !== 'object' || value === null || 'toJSON' in value) return JSON.stringify(value) ?? 'null';
   const members = Object.entries(value).map(([name, member]) => `${JSON.stringify(name)}:${whereText(member)}`);
   return `{${members.join()}}`;
+}
+
+/** JSON turns undefined and NaN into null, which in a list would select the documents without the field. */
+function listedText(value: unknown): string {
+  const text = whereText(value);
+  if (text === 'null' && value !== null) throw new TypeError(`a list in where cannot have ${String(value)}`);
+  return text;
 }
 
 function pageIn(response: HttpResponse, stream: string): DocumentsPage {

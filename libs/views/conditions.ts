@@ -1,5 +1,6 @@
 import {
   type RecordField,
+  JsonNumber,
   JsonObject,
   type JsonValue,
   findIn,
@@ -17,11 +18,13 @@ import { type Scalar, compareScalars, isScalar, retyped } from './scalars.ts';
 export interface Demand {
   readonly place: RecordField;
   readonly tests: readonly Test[];
+  /** Only for a list, which is then the only test: its values by `roughly`, because it may have thousands. */
+  readonly listed?: ReadonlyMap<unknown, readonly JsonValue[]>;
 }
 
 interface Test {
   readonly test: Condition['test'];
-  /** Null if it is not a scalar, and then nothing meets it. */
+  /** Null if it is not a scalar, and then nothing meets it. Of a list, the first value, or null if it has null. */
   readonly bound: Scalar | null;
   /** Only for `from` and `to`: the bound as a time, or null if it is none. */
   readonly time?: RecordTime | null;
@@ -29,12 +32,12 @@ interface Test {
 
 /** Whether the record meets all conditions, exactly as its document does in a list. */
 export function recordMeets(record: JsonValue, where: Where): boolean {
-  return demandsOf(where).every((demand) => isMet(demand, valuesInRecord(record, demand.place)));
+  return demandsOf(where).every((demand) => isMet(demand, valuesInRecord(record, demand.place, ABSENT)));
 }
 
 /** If the record fails the conditions only because of the types of its values, returns one such member. */
 export const mistypedInRecord = (record: JsonValue, where: Where): string | null =>
-  judge(where, (place) => valuesInRecord(record, place)).mistyped;
+  judge(where, (place) => valuesInRecord(record, place, ABSENT)).mistyped;
 
 /** Whether the values meet all conditions, or else a member whose type is the only reason why not. */
 export function judge(
@@ -45,8 +48,9 @@ export function judge(
   for (const demand of demandsOf(where)) {
     const values = valuesAt(demand.place);
     if (isMet(demand, values)) continue;
-    const hasOtherType = retyped(demand.tests[0]!.bound) !== null;
-    if (!hasOtherType || !isMet(demand, values.flat(1).map(retyped))) return { isMet: false, mistyped: null };
+    const hasOtherType = demand.listed !== undefined || retyped(demand.tests[0]!.bound) !== null;
+    const others = hasOtherType ? values.flat(1).flatMap((value) => retyped(value) ?? []) : [];
+    if (!isMet(demand, others)) return { isMet: false, mistyped: null };
     mistyped ??= demand.place.text;
   }
   return { isMet: mistyped === null, mistyped };
@@ -58,9 +62,10 @@ const prepared = new WeakMap<Where, readonly Demand[]>();
 export function demandsOf(where: Where): readonly Demand[] {
   const known = prepared.get(where);
   if (known !== undefined) return known;
-  const demands = [...new Set(where.map(({ field }) => field))].map((name) => ({
+  const demands = [...Map.groupBy(where, ({ field }) => field)].map(([name, conditions]) => ({
     place: parseFieldPath(name),
-    tests: where.filter(({ field }) => field === name).map(testOf),
+    tests: conditions.map(testOf),
+    ...(conditions[0]!.test === 'in' && { listed: Map.groupBy(namedValues(conditions[0]!), roughly) }),
   }));
   prepared.set(where, demands);
   return demands;
@@ -69,8 +74,20 @@ export function demandsOf(where: Where): readonly Demand[] {
 /** A text that is not a JSON pointer is the name of a member. */
 export const parseFieldPath = (name: string): RecordField => parseField(name) ?? memberField(name);
 
-function testOf({ test, value }: Condition): Test {
+/** The values of the condition's list, or else its only one. */
+export function namedValues({ value }: Condition): readonly JsonValue[] {
   const given = storedJson(value);
+  return Array.isArray(given) ? given : [given];
+}
+
+/** Whether a record without the field meets the condition. */
+export const takesAbsent = (condition: Condition): boolean => namedValues(condition).includes(null);
+
+const roughly = (value: JsonValue): unknown => (value instanceof JsonNumber ? Number(value.text) : value);
+
+function testOf(condition: Condition): Test {
+  const { test } = condition;
+  const [given = null] = takesAbsent(condition) ? [] : namedValues(condition);
   const bound = isScalar(given) ? given : null;
   return test === 'from' || test === 'to' ? { test, bound, time: readTimeBound(bound) } : { test, bound };
 }
@@ -87,21 +104,35 @@ export function storedJson(text: string): JsonValue {
 /** The name of the one field of a record's document. */
 export const BODY = 'body';
 
+/** What conditions see in place of an absent field. A repeated one has no value, so it does not match null. */
+export const ABSENT: readonly JsonValue[] = [null];
+
 /**
  * The value at that place, if there is exactly one. A record that is not an object is itself found by the name of its
  * field.
  */
-export function valuesInRecord(record: JsonValue, place: RecordField): readonly JsonValue[] {
+export function valuesInRecord(
+  record: JsonValue,
+  place: RecordField,
+  ifAbsent: readonly JsonValue[] = [],
+): readonly JsonValue[] {
   if (place.text === BODY && !(record instanceof JsonObject)) return [record];
   const found = findIn(record, place);
+  if (found.kind === 'absent') return ifAbsent;
   return found.kind === 'value' ? [found.value] : [];
 }
 
 /** An array stands for its elements. */
-export function isMet({ tests }: Demand, values: readonly JsonValue[]): boolean {
-  const passes = (value: JsonValue) => isScalar(value) && tests.every((test) => isAs(test.test, compare(value, test)));
+export function isMet({ tests, listed }: Demand, values: readonly JsonValue[]): boolean {
+  const passes = (value: JsonValue) =>
+    listed === undefined
+      ? isScalar(value) && tests.every((test) => isAs(test.test, compare(value, test)))
+      : (listed.get(roughly(value))?.some((other) => isSame(value, other)) ?? false);
   return values.some((value) => (Array.isArray(value) ? value.some(passes) : passes(value)));
 }
+
+const isSame = (a: JsonValue, b: JsonValue): boolean =>
+  a === b || (isScalar(a) && isScalar(b) && compareScalars(a, b) === 0);
 
 function compare(value: Scalar, { bound, time }: Test): number | null {
   if (time === undefined) return bound === null ? null : compareScalars(value, bound);
@@ -115,6 +146,7 @@ function isAs(test: Condition['test'], order: number | null): boolean {
   if (order === null) return false;
   switch (test) {
     case 'eq':
+    case 'in':
       return order === 0;
     case 'gt':
       return order > 0;

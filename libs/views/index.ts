@@ -1,4 +1,12 @@
-export { mistypedInRecord, parseFieldPath, recordMeets, storedJson, valuesInRecord } from './conditions.ts';
+export {
+  mistypedInRecord,
+  namedValues,
+  parseFieldPath,
+  recordMeets,
+  storedJson,
+  takesAbsent,
+  valuesInRecord,
+} from './conditions.ts';
 export { awaitsTimeline, noteLogEnd, noteLostCommits } from './lost-commits.ts';
 export * from './port.ts';
 export { readInParts } from './reading.ts';

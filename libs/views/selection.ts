@@ -1,6 +1,6 @@
 import { compareUtf8 } from '@tidemark/kernel';
 import { type JsonValue, type RecordField, parseInt64 } from '@tidemark/wire';
-import { BODY, judge, storedJson, valuesInRecord } from './conditions.ts';
+import { ABSENT, BODY, judge, storedJson, valuesInRecord } from './conditions.ts';
 import {
   DELETION,
   type Deletions,
@@ -54,7 +54,7 @@ export function isLater(a: RegisterVersion, b: RegisterVersion): boolean {
 function meets(document: Document, where: Where, onMistyped?: (field: string) => void): boolean {
   if (where.length === 0) return true;
   const record = recordOf(document);
-  const { isMet, mistyped } = judge(where, (place) => valuesAt(document, record, place));
+  const { isMet, mistyped } = judge(where, (place) => valuesAt(document, record, place, ABSENT));
   if (mistyped !== null) onMistyped?.(mistyped);
   return isMet;
 }
@@ -67,12 +67,17 @@ export function recordOf({ fields }: Document): JsonValue | undefined {
 
 /** What a condition on that field or member looks at. */
 export const valuesOf = (document: Document, place: RecordField): readonly JsonValue[] =>
-  valuesAt(document, recordOf(document), place);
+  valuesAt(document, recordOf(document), place, []);
 
-function valuesAt({ fields }: Document, record: JsonValue | undefined, place: RecordField): readonly JsonValue[] {
-  if (record !== undefined) return valuesInRecord(record, place);
+function valuesAt(
+  { fields }: Document,
+  record: JsonValue | undefined,
+  place: RecordField,
+  ifAbsent: readonly JsonValue[],
+): readonly JsonValue[] {
+  if (record !== undefined) return valuesInRecord(record, place, ifAbsent);
   const field = fields.get(place.text);
-  return field === undefined ? [] : shownValues(field).map(storedJson);
+  return field === undefined ? ifAbsent : shownValues(field).map(storedJson);
 }
 
 function shownValues({ shape, members }: DocumentField): readonly string[] {

@@ -47,7 +47,7 @@ function isSafe(demand: Demand, values: readonly JsonValue[]): boolean {
   return textTimes(demand).every(({ test, bound }) =>
     times.every((time) => {
       if (typeof time !== 'string') return false;
-      if (test === 'eq') return formatOf(time) === formatOf(bound);
+      if (test === 'eq' || test === 'in') return formatOf(time) === formatOf(bound);
       return isDate(bound) && (isDate(time) || (['gte', 'lt'].includes(test) && !readTime(time)!.offsetMs));
     }),
   );

@@ -1,5 +1,5 @@
 import { readJson } from '@tidemark/wire';
-import { recordMeets } from './conditions.ts';
+import { mistypedInRecord, recordMeets } from './conditions.ts';
 import { parseWhere } from './where.ts';
 
 test('conditions are read without losing digits', () => {
@@ -19,9 +19,11 @@ test.each([
   ['{"a":1,"a":2}', '"a" is given twice'],
   ['{"a":{}}', '"a" has no condition'],
   ['{"a":{"ge":1}}', '"ge" is not one of eq, gt, gte, lt, lte'],
-  ['{"a":null}', '"a" can only be compared with a string, a number, true or false'],
+  ['{"a":null}', 'write [null]'],
+  ['{"a":{"gt":null}}', '"a" can only be compared with a string, a number, true or false'],
   ['{"a":{"eq":[1]}}', '"a" can only be compared'],
-  ['{"a":["x"]}', 'an array is found by one of its elements'],
+  ['{"a":[]}', 'the list of "a" needs at least one value'],
+  ['{"a":[["x"]]}', 'takes no lists or objects'],
   ['{"a":{"gt":1,"gt":2}}', '"gt" is given twice for "a"'],
   ['{"order":{"id":7}}', 'a field of a record is named like "/order/id"'],
   ['{"body":{"customer":"Bo"}}', 'a field of a record is named like "customer"'],
@@ -32,6 +34,16 @@ test.each([
   const message = expect.stringMatching(/^where: /);
   expect(() => parseWhere(where)).toThrow(expect.objectContaining({ code: 'malformed', message }));
   expect(() => parseWhere(where)).toThrow(why);
+});
+
+test.each([
+  ['[200,"ok"]', '"200"', 'a'],
+  ['[null,false]', '"false"', 'a'],
+  ['[200,"200"]', '"200"', null],
+  ['[null,200]', '"other"', null],
+  ['[null]', '{}', null],
+])('FLD-8: for %s, the mistyped field of a record with %s is %s', (list, value, field) => {
+  expect(mistypedInRecord(readJson(`{"a":${value}}`), parseWhere(`{"a":${list}}`))).toBe(field);
 });
 
 test.each([

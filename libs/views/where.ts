@@ -8,7 +8,7 @@ const TESTS = ['eq', 'gt', 'gte', 'lt', 'lte', 'from', 'to'] as const;
 const CONDITIONS_MAX = 20;
 
 /**
- * Reads `{"status":"open","/size/cm":{"gte":10,"lt":20}}`: conditions by field or member, all of which must be met.
+ * Reads `{"status":["open",null],"/size/cm":{"gte":10}}`: conditions by field or member, all of which must be met.
  * Throws `malformed`, with a message that begins with `where: `, also for conditions that no value can meet.
  */
 export function parseWhere(text: string): Where {
@@ -34,6 +34,9 @@ function parsed(text: string): JsonValue {
 }
 
 function conditionsOn(field: string, value: JsonValue): readonly Condition[] {
+  // Released clients send `undefined` as null, and rely on its refusal.
+  if (value === null) throw refused(`to match where ${JSON.stringify(field)} is null or absent, write [null]`);
+  if (Array.isArray(value)) return [{ field, test: 'in', value: listText(field, value) }];
   if (!(value instanceof JsonObject)) return [{ field, test: 'eq', value: scalarText(field, value) }];
   if (value.members.size === 0) throw refused(`${JSON.stringify(field)} has no condition`);
   const [twice] = value.repeated;
@@ -55,12 +58,18 @@ export function spellingOf(path: readonly string[]): string {
 
 function scalarText(field: string, value: JsonValue): string {
   if (isScalar(value)) return writeJson(value);
-  const fix = Array.isArray(value) ? '; an array is found by one of its elements' : '';
+  const fix = Array.isArray(value) ? '; write a list without an operator' : '';
   throw refused(`${JSON.stringify(field)} can only be compared with a string, a number, true or false${fix}`);
+}
+
+function listText(field: string, values: JsonValue[]): string {
+  if (values.length > 0 && values.every((value) => value === null || isScalar(value))) return writeJson(values);
+  throw refused(`the list of ${JSON.stringify(field)} needs at least one value, and takes no lists or objects`);
 }
 
 /** Returns null if some value meets the conditions. */
 function whyNeverMet(demand: Demand): string | null {
+  if (demand.listed !== undefined) return null;
   const bounds = demand.tests.map(({ bound }) => bound!);
   if (demand.tests.some(({ time }) => time !== undefined)) {
     if (demand.tests.some(({ time }) => !time))

@@ -38,6 +38,17 @@ test.each([
   expect(march.includes(Date.parse(arrival), JSON.stringify({ time }))).toBe(concerns);
 });
 
+test.each([
+  ['"ok"', true],
+  ['"failed"', false],
+  ['500', false],
+  ['"200"', true],
+  ['true', true],
+  ['null', true],
+])('QRY-8: a record with the status %s concerns a total that lists its statuses: %s', (status, concerns) => {
+  expect(new Concerns({ where: '{"status":["ok",200]}' }).includes(0, `{"status":${status}}`)).toBe(concerns);
+});
+
 test('QRY-8: arrived_from replaces the start of the range', () => {
   const late = new Concerns({ period, arrived_from: CUTOFF });
   expect(late.includes(Date.parse('2026-03-05'), '{"time":"2026-03-05"}')).toBe(false);

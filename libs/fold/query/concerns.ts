@@ -1,5 +1,5 @@
-import { type Where, parseWhere, parseFieldPath, recordMeets } from '@tidemark/views';
-import { JsonNumber, type JsonValue, type QueryScope, findIn, readJson } from '@tidemark/wire';
+import { type Where, mistypedInRecord, namedValues, parseWhere, parseFieldPath, recordMeets } from '@tidemark/views';
+import { JsonNumber, type JsonValue, type QueryScope, findIn } from '@tidemark/wire';
 import { shortestSpelling } from '../totals/decimal.ts';
 import { keyOf } from '../totals/group-id.ts';
 import { Periods } from '../totals/periods.ts';
@@ -81,7 +81,10 @@ export class Concerns {
   #isOutsideTotal(record: JsonValue): boolean {
     return this.#totalWhere.some((condition) => {
       const value = plainValueAt(record, condition.field);
-      return value !== null && typeof value === typeof readJson(condition.value) && !recordMeets(record, [condition]);
+      const isComparable = namedValues(condition).some((named) => named !== null && typeof named === typeof value);
+      return (
+        value !== null && isComparable && !recordMeets(record, [condition]) && !mistypedInRecord(record, [condition])
+      );
     });
   }
 }

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import type { Clock } from '@tidemark/kernel';
 import type { FilterState, SequencedOp } from '@tidemark/op-store';
-import { parseFieldPath, recordMeets, storedJson, valuesInRecord, type Where } from '@tidemark/views';
+import { namedValues, parseFieldPath, recordMeets, storedJson, valuesInRecord, type Where } from '@tidemark/views';
 import type { JsonValue } from '@tidemark/wire';
 import { AHEAD_MS, BATCH_OPS_MAX, type BatchLog, type WebhookPage, type Range } from './batch.ts';
 
@@ -97,9 +97,14 @@ export function isExcepted({ op }: SequencedOp, except: readonly Where[] | undef
   return except.some((where) => recordMeets(record, where));
 }
 
-/** True if the record has the field, with a type that the condition can match. A time may have either type. */
-function hasField(record: JsonValue, { field, test, value }: Where[number]): boolean {
-  const type = storedJson(value)?.constructor;
+/**
+ * True if the record has the field, with a type that the condition can match. A time may have either type, and a
+ * condition that takes null needs no field.
+ */
+function hasField(record: JsonValue, condition: Where[number]): boolean {
+  const { field, test } = condition;
+  const types = namedValues(condition).map((value) => value?.constructor);
+  if (types.includes(undefined)) return true;
   const values = valuesInRecord(record, parseFieldPath(field)).flat();
-  return values.some((found) => test === 'from' || test === 'to' || found?.constructor === type);
+  return values.some((found) => test === 'from' || test === 'to' || types.includes(found?.constructor));
 }

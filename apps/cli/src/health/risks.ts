@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { rejectsTable, writtenIdField } from '@tidemark/tables';
 import type { TableFile } from '@tidemark/tables/files';
-import { parseWhere, parseFieldPath } from '@tidemark/views';
+import { parseWhere, parseFieldPath, takesAbsent } from '@tidemark/views';
 import { isRequired, type Schema, suggestedType, suggestType } from '../reading/table.ts';
 import { fileOf, type TablePlace } from '../kit/table-files.ts';
 
@@ -28,7 +28,8 @@ export function findRisks({ requireId, idField, fold, written, rejects }: TableF
   if (fold.totals.length === 0) return [];
   const schema = JSON.parse(written.schema) as Schema | null;
   const requiredIds = requireId ? [writtenIdField(idField)].flat() : [];
-  const filtered = new Set(fold.totals.flatMap(({ where }) => parseWhere(where ?? '{}').map(({ field }) => field)));
+  const conditions = fold.totals.flatMap(({ where }) => parseWhere(where ?? '{}'));
+  const filtered = new Set(conditions.filter((condition) => !takesAbsent(condition)).map(({ field }) => field));
   const optional = [...filtered].filter(
     (field) => !requiredIds.includes(field) && !isRequired(schema, parseFieldPath(field).path),
   );

@@ -53,6 +53,11 @@ export class Matches {
       for (const op of ops) if (isEventOf(table, op)) this.#add(op);
   }
 
+  /** The fields of the filter that no event in the range has. With null, such a field matches every event. */
+  get absentFields(): readonly string[] {
+    return [...this.#absent];
+  }
+
   describe(): string[] {
     const { arrivedFrom, arrivedTo } = this.#rule;
     const range = arrivedFrom === null ? `before ${arrivedTo}` : `from ${arrivedFrom} to ${arrivedTo}`;

@@ -2,7 +2,7 @@ import { waitForArrivals } from '@tidemark/billing';
 import { isDeepStrictEqual } from 'node:util';
 import { isSameVoid } from '@tidemark/fold/comparison';
 import { counted } from '@tidemark/kernel/counted';
-import type { TotalRule, VoidRule } from '@tidemark/tables';
+import { fieldsReadBy, type TotalRule, type VoidRule } from '@tidemark/tables';
 import { parseArrival } from '@tidemark/tables/files';
 import { parseWhere, parseFieldPath } from '@tidemark/views';
 import { readJson, readTimeBound, streamName } from '@tidemark/wire';
@@ -120,6 +120,7 @@ async function planEntry(job: Job): Promise<Change> {
   });
   matches.describe().forEach(complain);
   if (matches.count === 0) throw new Problem('there is nothing to void: check --where and the range of arrival');
+  assertSpelled(matches, totals);
   await checkEntriesInEffect(job);
   complain(RECOUNT);
   complain('The log, documents, webhooks and exports keep these events, so a replacement needs a new id.');
@@ -151,6 +152,15 @@ function parseTimeOption({ values }: Call, name: string): string | undefined {
   const time = text === undefined ? undefined : parseArrival(text);
   if (time === null) throw usage(`--${name}: must be a date or a time, such as 2026-03-04 or 2026-03-04T09:30:00Z`);
   return time;
+}
+
+/** A misspelled field is null in every event. One that a total reads is spelled correctly, even if no event has it. */
+function assertSpelled({ absentFields }: Matches, totals: readonly TotalRule[]): void {
+  const known = totals.flatMap(fieldsReadBy);
+  const isKnown = (field: string) => known.some(({ path }) => isDeepStrictEqual(path, parseFieldPath(field).path));
+  const unknown = absentFields.find((field) => !isKnown(field));
+  if (unknown !== undefined)
+    throw new Problem(`no total reads ${JSON.stringify(unknown)} either: correct it, or remove its condition`);
 }
 
 /** A query reads a bound without an offset in its total's zone. An entry is for all totals, so it uses UTC. */

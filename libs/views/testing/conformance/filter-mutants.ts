@@ -26,6 +26,12 @@ class MeetsBoundsApart extends MemoryViews {
   }
 }
 
+class IgnoresNullInLists extends MemoryViews {
+  protected override isMeant(document: Document, where: Where): boolean {
+    return where.every(({ value }) => value !== '[null]') && super.isMeant(document, where);
+  }
+}
+
 /** Decides by other texts than the stored ones. */
 abstract class Misreads extends MemoryViews {
   protected abstract misread(value: string): string;
@@ -82,6 +88,7 @@ export const filterMutants: Mutants = {
   takesPointersForNames: (store) => new TakesPointersForNames(store),
   takesEveryBodyForARecord: (store) => new TakesEveryBodyForARecord(store),
   meetsBoundsApart: (store) => new MeetsBoundsApart(store),
+  ignoresNullInLists: (store) => new IgnoresNullInLists(store),
   roundsDecimals: (store) => new RoundsDecimals(store),
   missesLongSpellings: (store) => new MissesLongSpellings(store),
   takesTheLastOfRepeated: (store) => new TakesTheLastOfRepeated(store),

@@ -63,6 +63,25 @@ export const filterCases: readonly ConformanceCase<ViewsHarness>[] = [
     },
   },
   {
+    title: 'FLD-8: a list finds each of its values, and null finds a field that is null or absent',
+    kills: 'ignoresNullInLists',
+    async run({ open }) {
+      const changes = [
+        ...membersOf({ a: '"ok"', b: '5.0', c: 'null', d: '""', e: '["x","ok"]', f: '9007199254740993', g: '"5"' }),
+        ...recordsOf({ h: '{"w":1}', i: '{"v":{"w":null}}' }),
+        change({ id: 'j', field: 'w', value: '1' }),
+        change({ id: 'k', field: 'v', value: '"ok"' }),
+      ];
+      await findsAlike(await open(), changes, [
+        ['{"v":["ok",5]}', 'a b e k'],
+        ['{"v":[9007199254740992,"5"]}', 'g'],
+        ['{"v":[null]}', 'c h j'],
+        ['{"v":[null,""]}', 'c d h j'],
+        ['{"/v/w":[null]}', 'a b c d e f g h i j k'],
+      ]);
+    },
+  },
+  {
     title: 'FLD-8: numbers are compared exactly, however they are spelled and however long they are',
     kills: 'roundsDecimals',
     async run({ open }) {
@@ -129,6 +148,7 @@ export const filterCases: readonly ConformanceCase<ViewsHarness>[] = [
       await findsAlike(await open(), recordsOf(records), [
         ['{"v":1}', 'c'],
         ['{"v":2}', ''],
+        ['{"v":[null,1,2]}', 'c'],
       ]);
     },
   },
