@@ -20,6 +20,7 @@ const OF_A_STREAM: Readonly<Record<string, Action>> = {
   'DELETE /v1/streams/:stream/consumers/:name': 'admin',
   'POST /v1/streams/:stream/consumers/:name/move': 'admin',
   'POST /v1/streams/:stream/consumers/:name/parked/:seq/retry': 'admin',
+  'POST /v1/streams/:stream/consumers/:name/resend/:seq': 'admin',
   'DELETE /v1/streams/:stream/consumers/:name/parked/:seq': 'admin',
   'DELETE /v1/streams/:stream': 'admin',
   'GET /v1/streams/:stream/lost': 'admin',

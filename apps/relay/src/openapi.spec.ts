@@ -160,6 +160,9 @@ describe('what the relay answers', () => {
     await relay.consumerStore.save(aConsumer({ webhook }), null);
     expect([await ask('GET', '/v1/consumers'), await ask('POST', `${url}/parked/1/retry`)]).toEqual([200, 200]);
     expect([await ask('DELETE', `${url}/parked/1`), await ask('DELETE', `${url}/parked/1`)]).toEqual([204, 404]);
+    await relay.consumerStore.save(aConsumer({ name: 'd', cursor: 1n, webhook: { ...webhook, parked: [] } }), null);
+    const resend = () => ask('POST', '/v1/streams/s/consumers/d/resend/1');
+    expect([await resend(), await resend()]).toEqual([200, 409]);
   });
 
   test('CON-8: webhooks that are not held can be resumed', async () => {

@@ -12,7 +12,10 @@ import {
   type WebhookState,
 } from '@tidemark/op-store';
 import type { ClaimRequest, CommitRequest, NewConsumer } from '@tidemark/wire';
+import { NO_RESPONSE } from '@tidemark/wire/checks';
 import type { ConsumerStatus, Paged } from '@tidemark/wire/responses';
+import { batchId } from '../webhooks/batch.ts';
+import { PARKED_MAX, withParked } from '../webhooks/settle.ts';
 import { claimed, committed } from './lease.ts';
 import { statusOf } from './status.ts';
 
@@ -122,6 +125,27 @@ export class Consumers {
   retryParked(key: ConsumerKey, last: bigint): Promise<Consumer> {
     return this.#changeParked(key, last, (parked) =>
       parked.map((batch) => (batch.last === last ? { ...batch, wantsRetry: true } : batch)),
+    );
+  }
+
+  /** Parks an op that the webhook has passed, and asks for its retry. The new id lets the receiver apply it again. */
+  async resend(key: ConsumerKey, seq: bigint): Promise<Consumer> {
+    const { keeping, clock, random } = this.#options;
+    const refusal = (why: string) => new Fault('conflict', `${why}: nothing was changed`);
+    if (seq <= (await this.#erasedThrough(key.stream))) throw refusal(`op ${seq} was erased`);
+    const range = { after: seq - 1n, last: seq };
+    const id = batchId(randomToken(random), range);
+    const batch = { ...range, id, status: NO_RESPONSE, atMs: clock.now(), wantsRetry: true };
+    return keeping(key.stream, range.after, () =>
+      this.#change(key, ({ cursor, webhook }) => {
+        if (webhook === null) throw refusal(`"${key.name}" is no webhook`);
+        if (seq > cursor) throw refusal(`the webhook has not passed op ${seq} yet`);
+        const holder = webhook.parked.find(({ after, last }) => after < seq && seq <= last);
+        if (holder?.id === id) return null;
+        if (holder) throw refusal(`op ${seq} is parked, so retry the batch ${holder.last}`);
+        if (webhook.parked.length >= PARKED_MAX) throw refusal(`${PARKED_MAX} batches are parked already`);
+        return { webhook: { ...webhook, parked: withParked(webhook.parked, batch) } };
+      }),
     );
   }
 

@@ -52,6 +52,11 @@ export class TableConsumers {
     return this.rows.move(key, cursor);
   }
 
+  async resend(key: ConsumerKey, seq: bigint): Promise<Consumer> {
+    await refuseIfSplit(this.#layouts, key.stream, 'name the partition to which the seq belongs');
+    return this.rows.resend(key, seq);
+  }
+
   async remove(key: ConsumerKey): Promise<void> {
     const ofTable = await this.#rowOfTable(key);
     if (ofTable !== null)

@@ -92,6 +92,16 @@ export class ConsumersController {
     return this.#changed(consumer);
   }
 
+  @Post(`${ONE}/resend/:seq`)
+  @HttpCode(200)
+  async resend(@Req() request: Request): Promise<ConsumerStatus> {
+    const { seq } = request.params;
+    const consumer = await this.consumers.resend(keyOf(request), parseParkedSeq(seq));
+    this.webhooks.sweepSoon();
+    this.#note(request, 'resend requested', { seq });
+    return this.#changed(consumer);
+  }
+
   @Delete(`${ONE}/parked/:seq`)
   @HttpCode(204)
   async drop(@Req() request: Request): Promise<void> {
