@@ -1,6 +1,7 @@
 // What the commands of `tidemark token` do and print.
+import { rmSync, writeFileSync } from 'node:fs';
 import type { Call } from '../kit/command.ts';
-import { complain, EXIT, Problem, say, sayAll, sayJson, sayTable, usage } from '../kit/terminal.ts';
+import { complain, EXIT, messageOf, Problem, say, sayAll, sayJson, sayTable, usage } from '../kit/terminal.ts';
 import { changeTokens, type TokenFileEntry, readEntries } from './file.ts';
 import { make } from './make.ts';
 
@@ -16,13 +17,28 @@ export async function print({ values, json }: Call): Promise<void> {
 export async function add(call: Call): Promise<void> {
   const file = fileOf(call);
   const { token, entry } = make(call.values);
-  const before = await changeTokens(file, (entries) => [...entries, entry], { creates: true });
-  if (call.json) return sayJson({ token, entry, file });
-  sayAll([`token, shown only once: ${token}`, `added to ${file} as ${idOf(entry)}; ${IN_EFFECT}`]);
+  const { save } = call.values;
+  if (save !== undefined) saveToken(save, token);
+  const before = await changeTokens(file, (entries) => [...entries, entry], { creates: true }).catch((error) => {
+    if (save !== undefined) rmSync(save);
+    throw error;
+  });
+  if (call.json) return sayJson({ ...(save === undefined ? { token } : { saved: save }), entry, file });
+  say(save === undefined ? `token, shown only once: ${token}` : `wrote ${save}`);
+  say(`added to ${file} as ${idOf(entry)}; ${IN_EFFECT}`);
   // Scripts filter standard output for the token, which would hide this line.
   complain(`permissions: ${rightsOf(entry)}`);
   const namesakes = before.filter(({ name }) => name === entry.name);
   if (namesakes.length > 0) say(`still in the file with this name: ${namesakes.map(idOf).join(', ')}`);
+}
+
+/** An existing file may hold the only copy of a token that is in use. */
+function saveToken(file: string, token: string): void {
+  try {
+    writeFileSync(file, `${token}\n`, { flag: 'wx', mode: 0o600 });
+  } catch (error) {
+    throw new Problem(`--save: ${messageOf(error)}; no token was added`);
+  }
 }
 
 export async function list(call: Call): Promise<void> {

@@ -44,6 +44,20 @@ test('SEC-1: tokens are added, listed, and revoked by their id or all of a name'
   expect(JSON.parse((await token('list --json')).stdout)).toMatchObject({ name: 'job', id: like(/^\w{12}$/) });
 });
 
+test('--save writes the token to a new private file, and a failure leaves neither a file nor an entry', async () => {
+  const saved = path.join(folder, 'app.token');
+  const add = () => token(`add --name app --streams a --save ${saved}`);
+  fs.writeFileSync(file, 'broken');
+  await add().catch(() => {});
+  expect(fs.existsSync(saved)).toBe(false);
+  fs.rmSync(file);
+  expect((await add()).stdout).not.toContain('tdm_');
+  const secret = fs.readFileSync(saved, 'utf8');
+  expect([secret, fs.statSync(saved).mode & 0o777]).toEqual([like(/^tdm_\S+\n$/), 0o600]);
+  await add().catch(() => {});
+  expect([fs.readFileSync(saved, 'utf8'), names()]).toEqual([secret, ['app']]);
+});
+
 test('a change keeps the rules, every digit, the mode and a link, and a reader of the old file gets all of that', async () => {
   const { entry } = make({ name: 'old', actions: 'read', streams: 's', claims: '{"org":1}' });
   const rules = [{ grants: [{ actions: ['read'], streams: ['u-{sub}'] }] }];

@@ -28,7 +28,7 @@ const print: Command = {
 
 const add: Command = {
   summary: 'create a token, and add it to the file, which is created if needed',
-  options: { ...OF_A_TOKEN, ...FILE },
+  options: { ...OF_A_TOKEN, ...FILE, 'save PATH': 'write the token to this new private file instead of printing it' },
   notes: [WHERE, ...SENDER_NOTES, "Example: tidemark token add --name mobile --streams 'project-*' --expires 90d"],
   run: async (call) => (await actions()).add(call),
 };
