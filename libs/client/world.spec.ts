@@ -1,4 +1,6 @@
-import { worldOf } from './world.ts';
+import { backgroundSleeper, worldOf } from './world.ts';
+
+afterEach(() => jest.restoreAllMocks());
 
 test('the world of a platform asks its clock, chance, timers and fetch, and a sleep ends early by its signal', async () => {
   const timers = new Map<number, () => void>();
@@ -36,4 +38,11 @@ test('the globals of Node are such a platform', async () => {
   await world.sleeper.sleep(1);
   expect(world.clock.monotonic()).toBeGreaterThan(before);
   expect(world.random.bytes(8)).toHaveLength(8);
+});
+
+test('a sleep until a deadline that has just passed sets no negative timer', async () => {
+  const timers = jest.spyOn(globalThis, 'setTimeout');
+  await worldOf(globalThis).sleeper.sleep(-0.01);
+  await backgroundSleeper.sleep(-5);
+  expect(timers.mock.calls.map(([, ms]) => ms)).toEqual([0, 0]);
 });

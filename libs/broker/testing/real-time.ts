@@ -6,7 +6,7 @@ import type { Clock, Random, Sleeper } from '@tidemark/kernel';
 export const realTime: Clock & Sleeper = {
   now: () => Date.now(),
   monotonic: () => performance.now(),
-  sleep: (ms, signal) => wait(ms, undefined, { signal }).catch(() => {}),
+  sleep: (ms, signal) => wait(Math.max(0, ms), undefined, { signal }).catch(() => {}),
 };
 
 export const chance: Random = { bytes: (n) => randomBytes(n), fraction: () => Math.random() };

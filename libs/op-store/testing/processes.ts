@@ -27,7 +27,7 @@ const prelude = ({ script }: SharedStore) => `
   const [place, name] = process.argv.slice(1);
   const clock = { now: () => Date.now(), monotonic: () => performance.now() };
   const random = { bytes: (n) => crypto.getRandomValues(new Uint8Array(n)), fraction: () => Math.random() };
-  const sleeper = { sleep: (ms) => setTimeout(ms) };
+  const sleeper = { sleep: (ms) => setTimeout(Math.max(0, ms)) };
   ${script}
   const say = (...words) => {
     let left = Buffer.from(words.join(' ') + '\\n');

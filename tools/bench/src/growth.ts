@@ -33,7 +33,7 @@ interface Log {
 }
 
 const clock = { now: () => Date.now(), monotonic: () => performance.now() };
-const sleeper = { sleep: (ms: number) => (ms === 0 ? turn() : sleep(ms)) };
+const sleeper = { sleep: (ms: number) => (ms <= 0 ? turn() : sleep(ms)) };
 const services = await startServices({ postgres: store === 'postgres' });
 const randomLogs = await growAll('random');
 const randomAppends = await measure(randomLogs, (log) => () => appendTo(log));

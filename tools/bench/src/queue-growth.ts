@@ -53,7 +53,7 @@ class PassingQueue {
     const options: PostgresBrokerOptions = {
       url,
       clock: { now: () => Date.now(), monotonic: () => performance.now() },
-      sleeper: { sleep: (ms, signal) => wait(ms / FASTER, undefined, { signal }).catch(() => {}) },
+      sleeper: { sleep: (ms, signal) => wait(Math.max(0, ms) / FASTER, undefined, { signal }).catch(() => {}) },
       random: { bytes: (count) => randomBytes(count), fraction: () => Math.random() },
       duplicateWindowMs: DUPLICATE_WINDOW_MS,
       caFileSetting: '',

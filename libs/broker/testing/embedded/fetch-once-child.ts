@@ -9,7 +9,7 @@ import { connectEmbeddedBroker } from '../../embedded/index.ts';
 import { ACK_WAIT_MS, TENANT } from './queue.ts';
 
 const [, , folder = ''] = process.argv;
-const sleeper = { sleep: (ms: number) => wait(ms) };
+const sleeper = { sleep: (ms: number) => wait(Math.max(0, ms)) };
 const broker = await connectEmbeddedBroker({ folder, clock: new ManualTime(), sleeper, random: new SeededRandom(1) });
 const consumer = await broker.consume(TENANT, { name: 'worker', ackWaitMs: ACK_WAIT_MS });
 const deliveries = await consumer.fetch(100, 0);

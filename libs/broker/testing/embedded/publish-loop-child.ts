@@ -9,7 +9,7 @@ import { connectEmbeddedBroker } from '../../embedded/index.ts';
 import { TOPIC, WINDOW } from './queue.ts';
 
 const [, , folder = '', first = '0', count = ''] = process.argv;
-const sleeper = { sleep: (ms: number) => wait(ms) };
+const sleeper = { sleep: (ms: number) => wait(Math.max(0, ms)) };
 const random = new SeededRandom(process.pid);
 const broker = await connectEmbeddedBroker({ folder, clock: new ManualTime(), sleeper, random });
 

@@ -77,7 +77,7 @@ const QUICKER = 8;
 export const QUICK_TIME: Clock & Sleeper = {
   now: () => Date.now(),
   monotonic: () => performance.now() * QUICKER,
-  sleep: (ms, signal) => setTimeout(ms / QUICKER, undefined, { signal }).catch(() => {}),
+  sleep: (ms, signal) => setTimeout(Math.max(0, ms) / QUICKER, undefined, { signal }).catch(() => {}),
 };
 
 // The input of any command, whose name is in its class alone.

@@ -82,7 +82,7 @@ function open(
 }
 
 async function sleep(ms: number, signal?: AbortSignal): Promise<void> {
-  await setTimeout(ms, undefined, { ...(signal && { signal }) }).catch(() => {});
+  await setTimeout(Math.max(0, ms), undefined, { ...(signal && { signal }) }).catch(() => {});
 }
 
 export interface Reserved {

@@ -7,7 +7,7 @@ export const random: Random = { bytes: (count) => randomBytes(count), fraction: 
 
 export const sleeper: Sleeper = {
   sleep: async (ms, signal) => {
-    if (ms === 0) await breath();
+    if (ms <= 0) await breath();
     else await wait(ms, undefined, { ...(signal && { signal }) }).catch(() => {});
   },
 };
