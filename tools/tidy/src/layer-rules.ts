@@ -29,3 +29,28 @@ export function foldLayerRules(files: readonly SourceFile[]): Violation[] {
     });
   });
 }
+
+const commandFolderOf = (file: string): string | undefined => /^apps\/cli\/src\/([^/]+)\//.exec(file)?.[1];
+
+/** The folders of the command import each other in no cycle. Types and lazy imports count too. */
+export function commandCycleRules(files: readonly SourceFile[]): Violation[] {
+  const imports = files.flatMap((file) => {
+    const own = commandFolderOf(file.path);
+    if (own === undefined || !isCode(file) || isTest(file) || isTestSupport(file.path)) return [];
+    return importsOf(file).flatMap(({ from, position }) => {
+      const other = commandFolderOf(path.posix.join(path.posix.dirname(file.path), from));
+      return other === undefined || other === own ? [] : { file, position, own, other };
+    });
+  });
+  const byFolder = Map.groupBy(imports, ({ own }) => own);
+  const reachedFrom = (first: string): Set<string> => {
+    const reached = new Set([first]);
+    for (const folder of reached) for (const { other } of byFolder.get(folder) ?? []) reached.add(other);
+    return reached;
+  };
+  return imports
+    .filter(({ own, other }) => reachedFrom(other).has(own))
+    .map(({ file, position, own, other }) =>
+      at(file, position, `${own} and ${other} form a cycle; move what they share to kit, reading or health`),
+    );
+}
