@@ -12,7 +12,6 @@ import { buildServices } from '../testing/service-process.ts';
 
 jest.setTimeout(300_000);
 
-const RELEASES = releasesFrom(NINTH_RELEASE);
 const site = new Deployment(null, current);
 const withBrowser = sharedBrowser();
 const clients: Record<string, string> = {};
@@ -36,7 +35,6 @@ const gateway = createServer((incoming, response) => {
 beforeAll(async () => {
   application = await Application.create();
   clients.current = path.join(application.folder, 'node_modules/@tidemark/client');
-  for (const release of RELEASES) clients[release] = path.join(await buildRelease(release), 'client');
   await buildServices();
   site.set({ TIDEMARK_DATA: site.path('data') });
   await site.start(['relay', 'fold-worker']);
@@ -156,7 +154,11 @@ deviceTest(
   },
 );
 
-describe.each(RELEASES)('release %s', (release) => {
+describe.each(releasesFrom(NINTH_RELEASE))('release %s', (release) => {
+  beforeAll(async () => {
+    clients[release] = path.join(await buildRelease(release), 'client');
+  });
+
   deviceTest('its offline copy opens, and its unsent edits arrive from both stores', async (device) => {
     const stream = `stored-${release}`;
     const old = await openTab(device, `/${release}/plain.js`);
