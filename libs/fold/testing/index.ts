@@ -1,4 +1,4 @@
-export { anEvent } from './rig.ts';
+export { anEvent, LeapingTime } from './rig.ts';
 export { TABLE, TableRig } from './table-rig.ts';
 export { MemoryTables, aTotal, field, replacing, rest } from './totals.ts';
 export { withZoneRules } from './zone-rules.ts';

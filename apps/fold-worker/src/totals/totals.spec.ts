@@ -1,5 +1,6 @@
 import { eventReducer } from '@tidemark/fold';
 import { OpenApiCheck } from '@tidemark/service-kit/testing';
+import { realTime } from '@tidemark/service-kit/testing/service';
 import type { FoldRules, TotalRule } from '@tidemark/tables';
 import { memberField } from '@tidemark/wire';
 import document from '../../../../docs/protocol/fold.openapi.json' with { type: 'json' };
@@ -24,7 +25,9 @@ let fold: Awaited<ReturnType<typeof startFold>>;
 
 beforeAll(async () => {
   const tables = { rulesOf: () => rules, all: () => new Map(), watch: () => ({ close() {} }) };
-  fold = await startFold([eventReducer], undefined, undefined, tables);
+  // A read polls for ten seconds before it gives up on a total that is being computed.
+  const sleep = (ms: number, signal?: AbortSignal) => realTime.sleep(ms < 1000 ? 0 : ms, signal);
+  fold = await startFold([eventReducer], undefined, undefined, tables, { ...realTime, sleep });
   await fold.append('a', 'b', 'c');
   await fold.worker.tick();
 });

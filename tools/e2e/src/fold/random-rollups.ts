@@ -5,7 +5,7 @@
  */
 import { MemoryChangeLog, MemoryFeed } from '@tidemark/feed/testing';
 import { FoldWorker, Queries } from '@tidemark/fold';
-import { MemoryTables, replacing, rest, withZoneRules } from '@tidemark/fold/testing';
+import { LeapingTime, MemoryTables, replacing, rest, withZoneRules } from '@tidemark/fold/testing';
 import { asFault } from '@tidemark/kernel';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { MemoryOpStore, anOp, writeLayout } from '@tidemark/op-store/testing';
@@ -154,7 +154,7 @@ async function foldTables(
     for (const [nth, stream] of streams.entries()) sharesByStream.set(stream, shares[nth]!);
   }
   const time = { clock: systemClock, sleeper: systemSleeper, random: new SeededRandom(seed) };
-  const feed = new MemoryFeed(changes, systemSleeper);
+  const feed = new MemoryFeed(changes, new LeapingTime());
   const worker = new FoldWorker({ ...time, opStore, views, tables, feed, reducers: [], sweepMs: 0 });
   const foldHalf = async (half: 0 | 1): Promise<void> => {
     for (const [stream, ops] of sharesByStream) {

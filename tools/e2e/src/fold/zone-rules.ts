@@ -1,7 +1,7 @@
 /** A table gets one event a day. Node is updated on 10 October, and the offset of the total's zone changes with it. */
 import { MemoryChangeLog, MemoryFeed } from '@tidemark/feed/testing';
 import { FoldWorker, Queries, findDocuments } from '@tidemark/fold';
-import { MemoryTables, aTotal, anEvent, field, rest, withZoneRules } from '@tidemark/fold/testing';
+import { LeapingTime, MemoryTables, aTotal, anEvent, field, rest, withZoneRules } from '@tidemark/fold/testing';
 import { SeededRandom } from '@tidemark/kernel/testing';
 import { MemoryOpStore } from '@tidemark/op-store/testing';
 import { systemClock, systemSleeper } from '@tidemark/service-kit';
@@ -96,7 +96,7 @@ async function foldAcrossUpdate(
     totals,
   });
   const world = { clock: systemClock, sleeper: systemSleeper, random: new SeededRandom(1) };
-  const feed = new MemoryFeed(changes, systemSleeper);
+  const feed = new MemoryFeed(changes, new LeapingTime());
   const worker = new FoldWorker({ ...world, opStore, views, tables, feed, reducers: [], sweepMs: 0 });
   const fold = async (prefix: string, dates: readonly string[]): Promise<void> => {
     const events = dates.map((date) => {
