@@ -15,7 +15,8 @@ const postgresTest = serverTests('postgres');
 const CASE_MS = 180_000;
 
 describe('on Postgres', () => {
-  for (const { title, run } of sqlLifetimeCases)
+  // each-step.release.spec.ts has the others.
+  for (const { title, run } of sqlLifetimeCases.filter((lifetimeCase) => !lifetimeCase.title.includes('any step')))
     postgresTest(title, async ({ endpoint }) => run(await new Rig(await postgresPlace(endpoint)).open()), CASE_MS);
 
   for (const { title, run } of moveCases)

@@ -1,4 +1,4 @@
-/** Variations of standby.all.spec.ts, and what the other services and the command do on a standby. */
+/** What the services and the command do on a standby. */
 import { until } from '@tidemark/kernel/testing';
 import { startPooler } from '@tidemark/tools-services';
 import { promote, standbyTests } from '@tidemark/tools-services/testing';
@@ -29,6 +29,23 @@ async function push(site: StandbySite, id: string) {
   const ops = [{ ...op, target_kind: 'item', target_id: id, field: 'title', op_type: 'set', value: '1' }];
   await site.post('relay', '/streams/notes/ops', { body: { ops } });
 }
+
+standbyTest('OPS-10: a total is exact after the fold-worker has been led to a paused standby', async (...servers) => {
+  await using site = await StandbySite.create(...servers);
+  await site.startWith('fold-worker', site.address.url);
+  await site.send(20);
+  await site.untilCounted();
+  await site.pauseStandby();
+  await site.send(20);
+  await site.untilCounted();
+
+  site.address.leadTo(site.standby);
+  const statuses = await site.sendAndRead(15);
+  site.address.redirect(site.primary);
+  await site.sendAndRead(30);
+  await site.expectExactTotal();
+  expect(statuses).toEqual(new Set([503]));
+});
 
 standbyTest(
   'OPS-10: a total is exact although PgBouncer mixes the primary with a paused standby',

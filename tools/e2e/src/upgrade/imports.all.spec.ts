@@ -3,4 +3,4 @@ import { testImportsOf } from './imports.ts';
 
 jest.setTimeout(300_000);
 
-describe(`release ${LAST_RELEASE}`, () => testImportsOf(LAST_RELEASE));
+describe(`release ${LAST_RELEASE}`, () => testImportsOf(LAST_RELEASE, 'texts.csv'));

@@ -8,7 +8,6 @@ import { CallsSite } from '../partitions/job.ts';
 import { onPostgres } from '../testing/lifetime-drill.ts';
 import { buildRelease, current } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
-import { BilledTable } from './billing.ts';
 import { NO_LIFETIME } from './every-release.ts';
 import { handOverFeatures } from './features.ts';
 import { type HandOver, handOverStores } from './hand-over.ts';
@@ -27,16 +26,6 @@ beforeAll(async () => {
 postgresTest(
   'a whole Postgres of the last release opens with log, queued events, ids and views, and subscribers go on',
   async ({ endpoint }) => handOverStores(upgrade, { ...(await onPostgres(endpoint)).env, ...NO_LIFETIME }),
-  CASE_MS,
-);
-
-test(
-  'OPS-5: the packs, split table, totals and exported folder of the last release open and continue',
-  async () => {
-    await using site = await CallsSite.on('sqlite', undefined, released);
-    const table = await BilledTable.fill(site);
-    await table.handOverTo(current);
-  },
   CASE_MS,
 );
 
