@@ -31,13 +31,14 @@ export const SKIPPED_FOR_TYPE = 'where: documents were skipped only because';
 
 /** The advice of relay, fold-worker and command for a log that ends below a watermark. */
 export const LOST_COMMITS_FIX =
-  'stop the services, run tidemark restore --in-place, start them, and resend the recent events of all tables, ' +
-  'except those whose view that command says cannot be rebuilt; ' +
+  'stop the services, run tidemark restore --in-place, start them, run tidemark log resume-webhooks, ' +
+  'and resend the recent events of all tables, except those whose view that command says cannot be rebuilt; ' +
   'leave out voided and erased events, and resend nothing older than the ids setting of a retention rule, or it may count twice';
 
 /** The advice of fold-worker and command for totals that the log cannot repair. */
 export const REIMPORT_FIX =
-  'save the rejects, run tidemark erase, and import all events of the table again, except voided ones (docs/operating/repair.md)';
+  'if you have your own copy of every event, save the rejects, run tidemark erase, ' +
+  'and import all events of the table again, except voided ones (docs/operating/repair.md)';
 
 /** The advice wherever dead letters are reported. Ingest still knows their ids, and a drop deletes the only copy. */
 export const DEAD_LETTERS_FIX = 'replay them; if that fails, send each again with a new id before you drop it';

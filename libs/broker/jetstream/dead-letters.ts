@@ -90,7 +90,7 @@ export class DeadLetters {
     const held = `${state.messages} with ${state.bytes} bytes`;
     throw new Fault(
       'disk_full',
-      `no room for another dead letter of tenant ${queueName}, there are ${held}: replay or remove some`,
+      `no room for another dead letter of tenant ${queueName}, there are ${held}: replay some, or save and drop them`,
     );
   }
 

@@ -28,7 +28,9 @@ export async function copyConsumers({ source, target }: MoveEnds, mark: MoveMark
     await target.consumers.save(row, replaces).catch((thrown: unknown) => {
       if (!isInputFault(asFault(thrown))) throw thrown;
       const what = `${target.name} cannot hold the consumer "${row.name}": ${asFault(thrown).message}`;
-      throw new Fault('invalid', `${what}; remove that consumer`, { cause: thrown });
+      throw new Fault('invalid', `${what}; choose another target, or remove that consumer if nobody needs its cursor`, {
+        cause: thrown,
+      });
     });
   }
   const after = await rowsOf(target.consumers);

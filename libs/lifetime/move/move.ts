@@ -192,7 +192,9 @@ class Move {
 }
 
 const FIXES: Partial<Record<FaultCode, string>> = {
-  invalid: 'the source is still the log: unless another fix is named, cut or erase these ops, and run the move again',
+  invalid:
+    'the source is still the log: unless another fix is named, choose another target, or archive these ops ' +
+    'and run the move again; erase their stream only if you can import all its events again',
   corrupt: 'the source is still the log: remove the target, and move to an empty store',
 };
 

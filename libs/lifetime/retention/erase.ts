@@ -28,9 +28,13 @@ export async function erase(options: LifetimeOptions, claim: ArchiveClaimer, str
     return stored + BigInt(listStart < erasedThrough ? archivedOps : 0);
   } catch (cause) {
     const { code, message } = asFault(cause);
-    throw new Fault(code, `erased, but files or op ids are left: erase it again; ${message}`, {
-      outcome: 'partly',
-      cause,
-    });
+    throw new Fault(
+      code,
+      `erased, but files or op ids are left: erase it again, which also erases any newer ops; ${message}`,
+      {
+        outcome: 'partly',
+        cause,
+      },
+    );
   }
 }

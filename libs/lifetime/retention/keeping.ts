@@ -40,7 +40,9 @@ export async function keepingAbove<T>(
   const state = await changeStream(lifetime, stream, (state) => ({ readers: othersOf(state) }));
   if (!isBelowDeleted(state)) return result;
   const what = `the cursor was set, but ops up to ${state.ruleDeletedThrough} were deleted meanwhile`;
-  throw new Fault('gone', `${what}: move the consumer to that seq`, { outcome: 'done' });
+  throw new Fault('gone', `${what}: to go on without them, move the consumer to that seq in ${stream}`, {
+    outcome: 'done',
+  });
 }
 
 /** A stream without ops must get no lifetime: `verify` would report that it has lost them. */

@@ -37,7 +37,10 @@ export class NamedReaders {
       if (highest(through, state.erasedThrough) < state.ruleDeletedThrough) throw new Gone(state);
       const others = state.readers.filter((reader) => reader.name !== name && reader.untilMs > clock.now());
       if (others.length >= NAMES_MAX)
-        throw new Fault('conflict', `the stream has ${NAMES_MAX} named readers: remove one, or let its lease end`);
+        throw new Fault(
+          'conflict',
+          `the stream has ${NAMES_MAX} named readers: remove an unused one, or let its lease end`,
+        );
       return { readers: [...others, { name, through, untilMs }] };
     });
     return untilMs;

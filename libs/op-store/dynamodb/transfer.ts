@@ -129,7 +129,8 @@ export class DynamoTransfer implements LogTransfer {
     const erasedThrough = highest(erased, state.erasedThrough);
     if (truncated > highest(erasedThrough, state.floor)) {
       const what = `another program has removed its ops up to seq ${truncated}`;
-      throw new Fault('invalid', `${what}, and no other store would tell its readers so: erase the stream`);
+      const fix = 'keep this store, or erase the stream if you need neither its other ops nor its totals';
+      throw new Fault('invalid', `${what}, and no other store would tell its readers so: ${fix}`);
     }
     await this.#assertNoLateOp(stream, highest(erasedThrough, state.idsForgottenThrough), state.floor);
     return erasedThrough;

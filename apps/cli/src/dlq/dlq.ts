@@ -12,7 +12,7 @@ export const dlq: CommandGroup = {
     list: { summary: 'list dead letters, oldest first', run: list },
     show: { summary: 'show a dead letter with its event', args: 'ID', run: show },
     replay: { summary: 'append the events to their streams; fix the cause first', args: 'ID...|all', run: replay },
-    drop: { summary: 'delete dead letters permanently', args: 'ID...', run: drop },
+    drop: { summary: 'delete dead letters permanently; first save the events that you need', args: 'ID...', run: drop },
   },
 };
 

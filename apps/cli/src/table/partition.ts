@@ -61,7 +61,8 @@ async function confirm(
   partitions: number,
   { inUse, consumers }: Stored,
 ): Promise<void> {
-  if (inUse.length > 0) throw unchanged(`the split needs the name of the stream ${inUse[0]}: export and erase it`);
+  if (inUse.length > 0)
+    throw unchanged(`the split needs the name of the stream ${inUse[0]}: if nothing uses it, export and erase it`);
   complain(`After the split, the events of ${table} have no order, and the number of its partitions is final.`);
   complain('These requests on the table will get a 409:');
   complain('  changes, a number in min_seq, kinds that reducers write, conditional pushes, and pulls past its old ops');

@@ -37,7 +37,7 @@ test.each([
 test('a worker that lacks reducers warns, with their names and the setting', () => {
   expect(warningsOf({ lacking: new Map(), changed: [] })).toEqual([]);
   expect(warningsOf({ lacking: new Map([['task', 2]]), changed: [] })).toEqual([
-    expect.stringMatching(/does not have \(task 2\).*: set FOLD_REDUCERS/),
+    expect.stringMatching(/does not have \(task 2\).*: set FOLD_REDUCERS.*higher revision; delete the views only if/),
   ]);
 });
 
