@@ -1,9 +1,12 @@
-// The quick checks of the repairs. advice.release.spec.ts carries them out.
+// The quick checks of the repairs. The release specs of this folder carry them out.
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { INVOICE_CAUSES } from '@tidemark/billing';
 import { root } from '../testing/root.ts';
+import { DELIVERY_REPAIRS } from './delivery-repairs.ts';
 import { REPAIRS, TESTED_ELSEWHERE } from './repairs.ts';
+
+const ROWS = [...REPAIRS, ...DELIVERY_REPAIRS];
 
 const readUnwrapped = (file: string): string => readFileSync(path.join(root, file), 'utf8').replaceAll(/\s+/g, ' ');
 
@@ -17,7 +20,11 @@ test('the named tests exist', () => {
   expect(lost).toEqual([]);
 });
 
-test('the manual gives the repair that each row follows', () => {
-  const quotes = REPAIRS.map(({ manual }) => manual);
+test('each row takes its repair from a message or from the manual', () => {
+  expect(ROWS.filter(({ message, manual }) => !message && !manual).map(({ title }) => title)).toEqual([]);
+});
+
+test('the manual has the words that the rows quote', () => {
+  const quotes = ROWS.map(({ manual }) => manual).filter((quote) => quote !== undefined);
   expect(quotes.filter(([page, words]) => !readUnwrapped(`docs/${page}`).includes(words))).toEqual([]);
 });

@@ -9,6 +9,8 @@ export const SECRET = `whsec_${Buffer.from('the signing key of the model test').
 /** Receives webhooks as the manual says: it verifies each request, and applies each id once. */
 export class Receiver {
   isUp = true;
+  /** A body that contains this text gets a 422. */
+  refusedText: string | null = null;
   /** The bodies that it has applied, by the name of the webhook. */
   readonly applied = new Map<string, string[]>();
   readonly problems: string[] = [];
@@ -16,6 +18,7 @@ export class Receiver {
   readonly #known = new Set<string>();
   readonly #server: Server = createServer(async (request, response) => {
     const body = await text(request).catch(() => null);
+    if (this.refusedText !== null && body?.includes(this.refusedText)) return void response.writeHead(422).end();
     if (body !== null && this.isUp)
       this.#apply(request.url!.split('/')[1]!, body, request.headers as Record<string, string>);
     response.writeHead(this.isUp ? 204 : 503).end();
