@@ -106,7 +106,11 @@ class StreamCopy {
     const { target } = this.#options;
     const [stream, build, known] = [this.#stream, this.#build, copy?.mark ?? null];
     if (known !== null && known.notes?.copyOf === undefined)
-      throw this.#fault('conflict', 'the target has documents of it that no move has put there: empty its views');
+      throw this.#fault(
+        'conflict',
+        'the target has documents of it that no move has put there: choose another target, or empty its views if ' +
+          'no deployment uses them',
+      );
     const unfinished = copy ? copy.build : await target.build(stream);
     if (unfinished !== null) await target.abandonBuild(stream, unfinished.epoch);
     const epoch = known !== null && this.#isCopied(known) ? known.epoch : await this.#copy();
@@ -150,7 +154,8 @@ class StreamCopy {
     if (saved === 'conflict' || (await target.switchTo(stream, epoch)) === 'conflict')
       throw this.#fault(
         'conflict',
-        'the target is in use, or is ahead of the source: stop its workers, or empty its views',
+        'the target is in use, or is ahead of the source: stop its workers; ' +
+          'empty its views only if no deployment needs them',
       );
     return epoch;
   }

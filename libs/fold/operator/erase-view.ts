@@ -85,11 +85,14 @@ async function erasureOfLog(
   // A stream that was empty at the erasure of its table has no record of it, and may have newer ops.
   if (isErased && floor === 0n) return floor;
   if ((requested === null || floor === 0n) && (await opStore.readAhead(stream, floor, 1)).length > 0)
-    throw refusal('its log has ops; erase the log first, or run tidemark erase, which does both');
+    throw refusal('its log has ops; to erase those too, run tidemark erase without --documents-only');
   if (shown === null) return floor;
   if (shown.watermark.foldedThrough > (await opStore.head(stream)))
     throw refusal('its log ends below their watermark; if the log is a copy, start a relay on it with RELAY_RESTORED');
   if (floor === 0n && (await views.kinds(stream, shown.epoch)).length > 0)
-    throw refusal('its log has no ops and no record of an erasure; tidemark fold rebuild removes them');
+    throw refusal(
+      'its log has no ops and no record of an erasure, so they may be the last copy; ' +
+        'only if this is the right log, remove them with tidemark fold rebuild',
+    );
   return floor;
 }

@@ -24,7 +24,7 @@ const OPS_DELETED =
   'because ops were deleted from the log, so the earlier totals stay active; undo the change, or import the events into a new table';
 const IMPORT_AGAIN =
   `import the events into a new table, or ${REIMPORT_FIX}; ` +
-  'the erasure deletes all events, documents and totals of the table, so you need your own copy';
+  'the erasure deletes all events, documents and totals of the table';
 
 /**
  * Says why the epoch does not get the totals of the table's file, and what to do. Returns null if it has them, or is
