@@ -17,14 +17,15 @@ import { type Scalar, compareScalars, isScalar, retyped } from './scalars.ts';
 /** The conditions on one field or member, which one value must meet together. */
 export interface Demand {
   readonly place: RecordField;
+  /** A list has one test for each of its values, and only one of those must pass. */
   readonly tests: readonly Test[];
-  /** Only for a list, which is then the only test: its values by `roughly`, because it may have thousands. */
+  /** The values of a list by `lookupKeyOf`, so that a long list costs no more than a short one. */
   readonly listed?: ReadonlyMap<unknown, readonly JsonValue[]>;
 }
 
 interface Test {
   readonly test: Condition['test'];
-  /** Null if it is not a scalar, and then nothing meets it. Of a list, the first value, or null if it has null. */
+  /** Null if it is not a scalar. Outside a list, nothing then meets it. */
   readonly bound: Scalar | null;
   /** Only for `from` and `to`: the bound as a time, or null if it is none. */
   readonly time?: RecordTime | null;
@@ -64,8 +65,8 @@ export function demandsOf(where: Where): readonly Demand[] {
   if (known !== undefined) return known;
   const demands = [...Map.groupBy(where, ({ field }) => field)].map(([name, conditions]) => ({
     place: parseFieldPath(name),
-    tests: conditions.map(testOf),
-    ...(conditions[0]!.test === 'in' && { listed: Map.groupBy(namedValues(conditions[0]!), roughly) }),
+    tests: conditions.flatMap(testsOf),
+    ...(conditions[0]!.test === 'in' && { listed: Map.groupBy(namedValues(conditions[0]!), lookupKeyOf) }),
   }));
   prepared.set(where, demands);
   return demands;
@@ -83,13 +84,15 @@ export function namedValues({ value }: Condition): readonly JsonValue[] {
 /** Whether a record without the field meets the condition. */
 export const takesAbsent = (condition: Condition): boolean => namedValues(condition).includes(null);
 
-const roughly = (value: JsonValue): unknown => (value instanceof JsonNumber ? Number(value.text) : value);
+/** Equal numbers have the same key in any spelling. Rounding can also give that key to other numbers. */
+const lookupKeyOf = (value: JsonValue): unknown => (value instanceof JsonNumber ? Number(value.text) : value);
 
-function testOf(condition: Condition): Test {
+function testsOf(condition: Condition): Test[] {
   const { test } = condition;
-  const [given = null] = takesAbsent(condition) ? [] : namedValues(condition);
-  const bound = isScalar(given) ? given : null;
-  return test === 'from' || test === 'to' ? { test, bound, time: readTimeBound(bound) } : { test, bound };
+  return namedValues(condition).map((value) => {
+    const bound = isScalar(value) ? value : null;
+    return test === 'from' || test === 'to' ? { test, bound, time: readTimeBound(bound) } : { test, bound };
+  });
 }
 
 /** Reads a stored value. A text that is not JSON counts as null, so that one such value does not fail every list. */
@@ -127,7 +130,7 @@ export function isMet({ tests, listed }: Demand, values: readonly JsonValue[]): 
   const passes = (value: JsonValue) =>
     listed === undefined
       ? isScalar(value) && tests.every((test) => isAs(test.test, compare(value, test)))
-      : (listed.get(roughly(value))?.some((other) => isSame(value, other)) ?? false);
+      : (listed.get(lookupKeyOf(value))?.some((other) => isSame(value, other)) ?? false);
   return values.some((value) => (Array.isArray(value) ? value.some(passes) : passes(value)));
 }
 

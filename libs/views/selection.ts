@@ -66,8 +66,11 @@ export function recordOf({ fields }: Document): JsonValue | undefined {
 }
 
 /** What a condition on that field or member looks at. */
-export const valuesOf = (document: Document, place: RecordField): readonly JsonValue[] =>
-  valuesAt(document, recordOf(document), place, []);
+export const valuesOf = (
+  document: Document,
+  place: RecordField,
+  ifAbsent: readonly JsonValue[] = [],
+): readonly JsonValue[] => valuesAt(document, recordOf(document), place, ifAbsent);
 
 function valuesAt(
   { fields }: Document,

@@ -44,6 +44,7 @@ function textTimes({ tests }: Demand): { readonly test: string; readonly bound: 
 /** Text order is time order among plain dates, and between a date and times in UTC for `gte` and `lt`. */
 function isSafe(demand: Demand, values: readonly JsonValue[]): boolean {
   const times = values.filter((value) => readTime(value) !== null);
+  if (times.length === 0) return true;
   return textTimes(demand).every(({ test, bound }) =>
     times.every((time) => {
       if (typeof time !== 'string') return false;

@@ -1,5 +1,6 @@
 import { readJson } from '@tidemark/wire';
 import { mistypedInRecord, recordMeets } from './conditions.ts';
+import { textTimeWarningOf } from './text-times.ts';
 import { parseWhere } from './where.ts';
 
 test('conditions are read without losing digits', () => {
@@ -23,7 +24,7 @@ test.each([
   ['{"a":{"gt":null}}', '"a" can only be compared with a string, a number, true or false'],
   ['{"a":{"eq":[1]}}', '"a" can only be compared'],
   ['{"a":[]}', 'the list of "a" needs at least one value'],
-  ['{"a":[["x"]]}', 'takes no lists or objects'],
+  ['{"a":[["x"]]}', 'can only have strings, numbers, true, false and null'],
   ['{"a":{"gt":1,"gt":2}}', '"gt" is given twice for "a"'],
   ['{"order":{"id":7}}', 'a field of a record is named like "/order/id"'],
   ['{"body":{"customer":"Bo"}}', 'a field of a record is named like "customer"'],
@@ -72,3 +73,16 @@ test.each([
   expect(recordMeets(readJson(`{"a":{"b":${value}}}`), where)).toBe(true);
   expect(recordMeets(readJson(`{"b":${value}}`), where)).toBe(false);
 });
+
+test('FLD-8: a list takes 1,000 values', () => {
+  const parseList = (length: number) => parseWhere(JSON.stringify({ a: Array.from({ length }, (_, at) => at) }));
+  expect(recordMeets(readJson('{"a":9.99e2}'), parseList(1000))).toBe(true);
+  expect(() => parseList(1001)).toThrow('the list of "a" has more than 1000 values');
+});
+
+test.each(['["2026-03-01"]', '["never","2026-03-01"]', '[null,"2026-03-01"]'])(
+  'FLD-8: the list %s is reported for comparing a time as text',
+  (list) => {
+    expect(textTimeWarningOf(parseWhere(`{"a":${list}}`))).toContain('compared as text');
+  },
+);

@@ -6,6 +6,7 @@ import { compareScalars, isScalar } from './scalars.ts';
 
 const TESTS = ['eq', 'gt', 'gte', 'lt', 'lte', 'from', 'to'] as const;
 const CONDITIONS_MAX = 20;
+const LIST_VALUES_MAX = 1000;
 
 /**
  * Reads `{"status":["open",null],"/size/cm":{"gte":10}}`: conditions by field or member, all of which must be met.
@@ -63,8 +64,13 @@ function scalarText(field: string, value: JsonValue): string {
 }
 
 function listText(field: string, values: JsonValue[]): string {
-  if (values.length > 0 && values.every((value) => value === null || isScalar(value))) return writeJson(values);
-  throw refused(`the list of ${JSON.stringify(field)} needs at least one value, and takes no lists or objects`);
+  const list = `the list of ${JSON.stringify(field)}`;
+  if (values.length === 0) throw refused(`${list} needs at least one value`);
+  if (values.length > LIST_VALUES_MAX)
+    throw refused(`${list} has more than ${LIST_VALUES_MAX} values; use a range, or a field that the records share`);
+  if (values.some((value) => value !== null && !isScalar(value)))
+    throw refused(`${list} can only have strings, numbers, true, false and null`);
+  return writeJson(values);
 }
 
 /** Returns null if some value meets the conditions. */

@@ -8,7 +8,7 @@ import {
   readTime,
   writeJson,
 } from '@tidemark/wire';
-import { BODY, type Demand, demandsOf } from './conditions.ts';
+import { ABSENT, BODY, type Demand, demandsOf, isMet } from './conditions.ts';
 import { type Document, DocumentTooLarge, type Views, type Where } from './port.ts';
 import { type Scalar, isScalar, typeOf } from './scalars.ts';
 import { recordOf, valuesOf } from './selection.ts';
@@ -48,9 +48,13 @@ export async function whyNothing(
 /** The reasons travel in a header, which proxies limit. */
 const REASONS_MAX = 2;
 
-function reasonOf({ place, tests }: Demand, documents: readonly Document[], none: string): string | null {
-  const bound = tests[0]?.bound ?? null;
-  if (bound === null) return null;
+function reasonOf(demand: Demand, documents: readonly Document[], none: string): string | null {
+  const { place, tests } = demand;
+  const bounds = tests.flatMap(({ bound }) => bound ?? []);
+  const [bound] = bounds;
+  if (bound === undefined) return null;
+  // A list with null is sound if a document lacks the field, so another condition is the reason.
+  if (documents.some((document) => isMet(demand, valuesOf(document, place, ABSENT)))) return null;
   const found = documents.flatMap((document) => valuesOf(document, place));
   if (found.length === 0) return `${none} has ${shown(place.text)}${fixOfAbsence(place, documents)}`;
   const values = found.flat(1);
@@ -58,7 +62,8 @@ function reasonOf({ place, tests }: Demand, documents: readonly Document[], none
     return values.some(readTime)
       ? null
       : `${none} has ${shown(place.text)} as a time, but one has ${described(found[0]!)}`;
-  if (values.some((value) => isScalar(value) && typeOf(value) === typeOf(bound))) return null;
+  const types = new Set(bounds.map(typeOf));
+  if (values.some((value) => isScalar(value) && types.has(typeOf(value)))) return null;
   const other = values.find((value) => value !== null) ?? found[0]!;
   const lacks = `${none} has ${shown(place.text)} as a ${typeOf(bound)}`;
   return `${lacks}, but one has ${described(other)}${fixOfType(place, bound, other)}`;

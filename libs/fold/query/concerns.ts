@@ -82,9 +82,8 @@ export class Concerns {
     return this.#totalWhere.some((condition) => {
       const value = plainValueAt(record, condition.field);
       const isComparable = namedValues(condition).some((named) => named !== null && typeof named === typeof value);
-      return (
-        value !== null && isComparable && !recordMeets(record, [condition]) && !mistypedInRecord(record, [condition])
-      );
+      if (value === null || !isComparable) return false;
+      return !recordMeets(record, [condition]) && mistypedInRecord(record, [condition]) === null;
     });
   }
 }

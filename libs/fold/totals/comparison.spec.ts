@@ -1,7 +1,7 @@
 import { TABLE, TableRig } from '../testing/table-rig.ts';
 import { aTotal } from '../testing/totals.ts';
 import { isSameVoid } from './comparison.ts';
-import { definitionTextIn } from './revisions.ts';
+import { definitionText, definitionTextIn } from './revisions.ts';
 
 const entry = (where: string) => ({ where, arrivedFrom: null, arrivedTo: '2020-01-01T00:00:00.000Z' });
 
@@ -33,4 +33,14 @@ test('TOT-4: sorted keys are no change, and all streams keep the stored text', a
     expect(new Set(states.map(({ mark }) => definitionTextIn(mark.revisions))).size).toBe(1);
   }
   await expect(rig.query('other')).rejects.toThrow('it was removed');
+});
+
+test.each([
+  ['{"a":"[1]"}', [], '(totals 2) '],
+  ['{"a":1}', ['{"b":{"gt":"["}}'], '(totals 3) '],
+  ['{"a":[1]}', [], '(totals 4) '],
+  ['{}', ['{"a":1}', '{"b":[null]}'], '(totals 4) '],
+])('OPS-5: a total of %s with the voids %j is stored as %s', (where, voids, prefix) => {
+  const text = definitionText({ table: 'events', totals: [aTotal('usage', { where })], void: voids.map(entry) });
+  expect(text.slice(0, text.indexOf('{'))).toBe(prefix);
 });

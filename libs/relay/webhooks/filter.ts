@@ -1,7 +1,15 @@
 import { hash } from 'node:crypto';
 import type { Clock } from '@tidemark/kernel';
 import type { FilterState, SequencedOp } from '@tidemark/op-store';
-import { namedValues, parseFieldPath, recordMeets, storedJson, valuesInRecord, type Where } from '@tidemark/views';
+import {
+  namedValues,
+  parseFieldPath,
+  recordMeets,
+  storedJson,
+  takesAbsent,
+  valuesInRecord,
+  type Where,
+} from '@tidemark/views';
 import type { JsonValue } from '@tidemark/wire';
 import { AHEAD_MS, BATCH_OPS_MAX, type BatchLog, type WebhookPage, type Range } from './batch.ts';
 
@@ -103,8 +111,8 @@ export function isExcepted({ op }: SequencedOp, except: readonly Where[] | undef
  */
 function hasField(record: JsonValue, condition: Where[number]): boolean {
   const { field, test } = condition;
+  if (takesAbsent(condition)) return true;
   const types = namedValues(condition).map((value) => value?.constructor);
-  if (types.includes(undefined)) return true;
   const values = valuesInRecord(record, parseFieldPath(field)).flat();
   return values.some((found) => test === 'from' || test === 'to' || types.includes(found?.constructor));
 }

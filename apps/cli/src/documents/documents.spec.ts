@@ -195,6 +195,15 @@ describe('documents', () => {
     expect([code, seen.join(' ')]).toEqual([0, 'a b c d -b -a e -d c']);
   });
 
+  test('follows what a list selects, including a record without the field', async () => {
+    const rides = [document('a', '{"n":2}'), document('b', '{"n":1.0}'), document('c', '{}')];
+    const { stdout } = await tidemark('documents 0.rides --follow --where {"n":[1,null]} --limit 2 --json', {
+      '/documents/rides': page([]),
+      '/changes/rides': page(rides, '1', ',"reset":true,"complete":true'),
+    });
+    expect(stdout.match(/(?<="id":")\w/g)).toEqual(['b', 'c']);
+  });
+
   test('follows a total by the names that its list accepts, and does not guess its zone', async () => {
     const group = (n: number) => document(`g${n}`, `{"/data/org":${n},"/a~b":${n},"count":1,"sum":{"/data/n":${n}}}`);
     const follow = (where: string) =>

@@ -29,7 +29,9 @@ export function findRisks({ requireId, idField, fold, written, rejects }: TableF
   const schema = JSON.parse(written.schema) as Schema | null;
   const requiredIds = requireId ? [writtenIdField(idField)].flat() : [];
   const conditions = fold.totals.flatMap(({ where }) => parseWhere(where ?? '{}'));
-  const filtered = new Set(conditions.filter((condition) => !takesAbsent(condition)).map(({ field }) => field));
+  const filtered = new Set(conditions.map(({ field }) => field));
+  // If such a field were required, ingest would refuse the events that a total selects with null.
+  for (const { field } of conditions.filter(takesAbsent)) filtered.delete(field);
   const optional = [...filtered].filter(
     (field) => !requiredIds.includes(field) && !isRequired(schema, parseFieldPath(field).path),
   );

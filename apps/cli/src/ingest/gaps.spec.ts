@@ -2,9 +2,11 @@ import { Total } from '@tidemark/fold/total';
 import { memberField, readJson } from '@tidemark/wire';
 import { Gaps } from './gaps.ts';
 
-test('a dry run names an empty customer, and a missing field of the where', () => {
+test('a dry run names an empty customer, and a missing field of the where unless it may be null', () => {
   const by = [{ kind: 'member', field: memberField('customer') }] as const;
-  const gaps = new Gaps([new Total({ name: 'usage', where: '{"kind":"call"}', by, sum: [], min: [], max: [] })]);
+  const gaps = new Gaps([
+    new Total({ name: 'usage', where: '{"kind":"call","error":[null]}', by, sum: [], min: [], max: [] }),
+  ]);
   const records = ['{"kind":"login"}', '{"kind":"call","customer":""}', '{"Kind":"call","customer":"acme"}'];
   for (const [at, record] of records.entries()) gaps.check({ file: 'f', line: at + 1 }, readJson(record));
   const write = jest.spyOn(process.stderr, 'write').mockReturnValue(true);

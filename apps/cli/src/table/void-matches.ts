@@ -70,7 +70,7 @@ export class Matches {
     if (this.#later > 0)
       lines.push(`${this.#later} matching events arrived later, and stay counted: void them too if they are wrong`);
     if (this.#textTimeWarning !== null) lines.push(`warning: ${this.#textTimeWarning}`);
-    for (const field of this.#inRange > 0 ? this.#absent : [])
+    for (const field of this.#inRange > 0 && this.count + this.#voided === 0 ? this.#absent : [])
       lines.push(`no event in the range has the field ${JSON.stringify(field)}; write a nested one as /data/model`);
     for (const [field, count] of this.#mistyped)
       lines.push(

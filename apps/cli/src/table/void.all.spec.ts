@@ -126,6 +126,13 @@ test.each([
   expect([code, stderr.includes('compared as text')]).toEqual([0, warns]);
 });
 
+test('a list keeps all digits, and null takes a field that no event has if a total reads it', async () => {
+  writeTable(place, { ...TABLE, totals: { usage: { by: [], sum: ['price'] } } });
+  const where = '{"n":["7",9007199254740993],"/price":[null]}';
+  expect(await run(ADD.replace('{"n":7}', where))).toMatchObject({ code: 0, stdout: like(/voids 2 events/) });
+  expect((await run('--list')).stdout).toContain(where);
+});
+
 test('warns if a newer file would bring voided events back', async () => {
   writeTable(place, { ...TABLE, revision: 2 });
   const printed = await run(ADD.replace('7', '"7"'), IN_EFFECT);
@@ -149,7 +156,7 @@ test.each<[string, RegExp, Routes?, object?]>([
   [ADD.replace('7', '8'), /0 of the 4 events[^]*nothing to void/],
   [ADD.replace('"n"', '"m"'), /no event in the range has the field "m"/],
   [ADD.replace('"n":7', ''), /must name a field/],
-  [ADD.replace('"n":7', '"m":[null]'), /no total reads "m"/],
+  [ADD.replace('"n":7', '"m":[null]'), /has "m", and no total reads it/],
   [ADD.replace('7', '[]'), /--where: .* needs at least one value/],
   [ADD.replace('2020', '2999'), /is in the future/],
   [`${ADD} --arrived-from 2020-03-05`, /range of arrival is empty/],

@@ -159,8 +159,9 @@ function assertSpelled({ absentFields }: Matches, totals: readonly TotalRule[]):
   const known = totals.flatMap(fieldsReadBy);
   const isKnown = (field: string) => known.some(({ path }) => isDeepStrictEqual(path, parseFieldPath(field).path));
   const unknown = absentFields.find((field) => !isKnown(field));
-  if (unknown !== undefined)
-    throw new Problem(`no total reads ${JSON.stringify(unknown)} either: correct it, or remove its condition`);
+  if (unknown === undefined) return;
+  const what = `no event in the range has ${JSON.stringify(unknown)}, and no total reads it, so it may be misspelt`;
+  throw new Problem(`${what}: correct it, as in /data/model for a nested one, or select the events by another field`);
 }
 
 /** A query reads a bound without an offset in its total's zone. An entry is for all totals, so it uses UTC. */

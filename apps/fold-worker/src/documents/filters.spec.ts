@@ -43,6 +43,11 @@ const MEMBERS = String.raw`the first has "type", "order", "minutes", "fare", "ta
 test.each([
   ['{"type":"lost"}', null],
   ['{"tags":"c"}', null],
+  ['{"fare":["free",7]}', null],
+  ['{"fare":[null]}', null],
+  ['{"type":"lost","rare":["a",null]}', null],
+  ['{"typ":["paid","open"]}', `no document has "typ", and ${MEMBERS}`],
+  ['{"fare":[null,"7"]}', 'no document has "fare" as a string, but one has the number 5, so write 7 without quotes'],
   ['{"typ":"paid"}', `no document has "typ", and ${MEMBERS}`],
   ['{"ä\\n":1}', String.raw`no document has "\u00e4\n", and ${MEMBERS}`],
   ['{"body.type":"paid"}', 'no document has "body.type", so write "type"'],

@@ -65,6 +65,7 @@ export const filterCases: readonly ConformanceCase<ViewsHarness>[] = [
   {
     title: 'FLD-8: a list finds each of its values, and null finds a field that is null or absent',
     kills: 'ignoresNullInLists',
+    alsoFails: ['meetsAnyCondition'],
     async run({ open }) {
       const changes = [
         ...membersOf({ a: '"ok"', b: '5.0', c: 'null', d: '""', e: '["x","ok"]', f: '9007199254740993', g: '"5"' }),
@@ -77,6 +78,8 @@ export const filterCases: readonly ConformanceCase<ViewsHarness>[] = [
         ['{"v":[9007199254740992,"5"]}', 'g'],
         ['{"v":[null]}', 'c h j'],
         ['{"v":[null,""]}', 'c d h j'],
+        ['{"v":[null],"w":1}', 'h j'],
+        ['{"v":"ok","w":[null,2]}', 'a e k'],
         ['{"/v/w":[null]}', 'a b c d e f g h i j k'],
       ]);
     },
