@@ -62,6 +62,55 @@ test('an invoice leads to misdated events, and to the flaws of an earlier period
   expect(await follow(await site.bill(2))).toEqual(['ahead', 'current', 'early', 'late', 'undated', 'unset clock']);
 });
 
+describe('the void that --events suggests', () => {
+  const RANGE = '"time":{"from":"2025-01-01T00:00:00+01:00","to":"2025-02-01T00:00:00+01:00"}';
+  const ARRIVAL = '--arrived-from 2025-12-15T00:00:00.000Z --arrived-to 2025-12-15T00:00:00.001Z';
+
+  async function advise(where: string, options: string, ...events: object[]): Promise<string> {
+    await site.define([usageTotal({ by: ['customer', period('Europe/Berlin')], where })]);
+    await site.send(...events.map((event) => ({ time, type: 'call', ...event })));
+    site.serveLog();
+    const { code, stderr } = await site.run(`${JANUARY} --events ${options}`);
+    expect(code).toBe(0);
+    return stderr;
+  }
+
+  test.each([
+    ['missing.price', { price: undefined }, `${RANGE},"price":[null]`],
+    [
+      'missing.price --where {"customer":"7"}',
+      { customer: 7, price: null },
+      `${RANGE},"customer":["7",7],"price":[null]`,
+    ],
+    ['ungrouped.customer', { customer: '' }, `${RANGE},"customer":[null,""]`],
+    ['undated', { time: undefined }, '"time":[null]'],
+  ])("for %s has the total's filter, and ends with the last listed event", async (options, flaw, conditions) => {
+    const advice = await advise('{"type":["call","sms"]}', options, {}, flaw, { ...flaw, type: 'login' });
+    expect(advice).toContain(
+      `void them with: tidemark table void events --where '{"type":["call","sms"],${conditions}}' ${ARRIVAL}`,
+    );
+  });
+
+  test('leaves an unreadable time to a list of ids', async () => {
+    const advice = await advise('{}', 'undated', { time: null }, { time: null }, { time: 'soon' });
+    expect(advice).toMatch(/void 2 of them with: .*\n {2}void the other 1 by a list of their ids/);
+  });
+
+  test('is not printed if it would also take an event that is not listed', async () => {
+    const advice = await advise('{}', 'missing.price', { price: null }, { price: [1, null] });
+    expect(advice).toMatch(/^1 event\n.*\n {2}void them by a list of their ids.*\n$/);
+  });
+
+  test('is not printed if its list would be too long', async () => {
+    const customer = Array.from({ length: 501 }, (_, at) => at);
+    const advice = await advise('{}', `missing.price --where ${JSON.stringify({ customer })}`, {
+      customer: 7,
+      price: null,
+    });
+    expect(advice).toContain('void them by a list of their ids');
+  });
+});
+
 test('--events says which ops it cannot search, and ignores no option', async () => {
   await site.define([usageTotal({ by: ['customer'] })]);
   await site.send({});

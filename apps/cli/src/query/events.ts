@@ -11,15 +11,18 @@ import { counted } from '@tidemark/kernel/counted';
 import { mistypedInRecord, parseFieldPath, recordMeets, type Where } from '@tidemark/views';
 import { findIn, type JsonValue, type QueryParameters, type QueryScope, writeJson, isEventOf } from '@tidemark/wire';
 import type { Api } from '../kit/api.ts';
+import type { Call } from '../kit/command.ts';
 import { complain, EXIT, flush, Problem, sayAll, usage, withProgress } from '../kit/terminal.ts';
 import { type DocumentSource, topicOf } from '../reading/pages.ts';
 import { readTableLog } from '../reading/table-log.ts';
 import { fetchWatermark, requestTotal } from '../reading/total-request.ts';
 import { isEventSelector } from './verdict.ts';
+import { type FlawedEvents, VoidAdvice } from './void-advice.ts';
 
 type Time = Pick<NonNullable<QueryScope['period']>, 'field' | 'zone'>;
 
 export async function printEvents(
+  { values }: Call,
   relay: Api,
   source: DocumentSource,
   query: QueryParameters,
@@ -32,21 +35,34 @@ export async function printEvents(
   if (body.warnings === undefined) throw new Problem('--events needs the permission read', EXIT.denied);
   const selection = new Selection(selector, query, result, body.scope?.period ?? (await fetchTime(source)));
   const voids = await fetchVoids(source);
-  const table = topicOf(source.stream)?.table ?? '';
+  const { tenant, table = '' } = topicOf(source.stream) ?? {};
+  let advice = selector === 'all' || selector === 'mistyped' ? null : new VoidAdvice(selection.describe());
+  const onDeleted = (stream: string, floor: bigint): void => {
+    warnOfDeleted(stream, floor);
+    // A table with deleted ops takes no void.
+    advice = null;
+  };
   let count = 0;
-  await withProgress(async (report) => {
-    for await (const ops of readTableLog(relay, source.stream, report, warnOfDeleted)) {
+  const isComplete = await withProgress(async (report) => {
+    for await (const ops of readTableLog(relay, source.stream, report, onDeleted)) {
       const lines = ops.flatMap((op) => {
         if (!isEventOf(table, op) || voids.includes(op)) return [];
         const record = parseRecord(op.value);
-        return selection.includes(record, readArrivalMs(op)) ? writeJson(record) : [];
+        const arrivedMs = readArrivalMs(op);
+        const isListed = selection.includes(record, arrivedMs);
+        if (selection.coversArrival(arrivedMs)) advice?.add(record, arrivedMs, isListed);
+        return isListed ? writeJson(record) : [];
       });
       count += lines.length;
       sayAll(lines);
-      if (!(await flush())) return;
+      if (!(await flush())) return false;
     }
+    return true;
   });
   complain(counted(count, 'event'));
+  const connection = ['context', 'fold', 'relay', 'token-file'].map((name) => [name, values[name]]);
+  const target = { tenant: tenant === '0' ? undefined : tenant, ...Object.fromEntries(connection) };
+  if (isComplete) advice?.describe(table, target).forEach(complain);
 }
 
 /** A response names the total's time field only if its range has a start. A total without periods refuses one. */
@@ -99,13 +115,27 @@ class Selection {
 
   includes(record: JsonValue, arrivedMs: number): boolean {
     if (this.#cause === 'mistyped') return mistypedInRecord(record, this.#totalWhere) !== null;
-    if (!isWithin(arrivedMs, this.#arrivals) || !recordMeets(record, this.#totalWhere)) return false;
+    if (!this.coversArrival(arrivedMs) || !recordMeets(record, this.#totalWhere)) return false;
     if (!this.#filter.every(([field, keys]) => keys.includes(keyOf(valueAt(record, field) ?? null)))) return false;
     const ms = this.#timeField ? this.#periods.instantOf(valueAt(record, this.#timeField) ?? null) : arrivedMs;
     const isUndated = ms === null || Number.isNaN(ms);
     if (this.#cause === 'undated') return isUndated;
     const mayBeInRange = isWithin(ms ?? NaN, this.#times) || (isUndated && this.#cause === 'ungrouped');
     return mayBeInRange && (this.#cause === 'all' || this.#isFlawed(valueAt(record, this.#field), isUndated));
+  }
+
+  coversArrival(arrivedMs: number): boolean {
+    return isWithin(arrivedMs, this.#arrivals);
+  }
+
+  describe(): FlawedEvents {
+    const timeField = this.#timeField ?? '';
+    const range = (['from', 'to'] as const).flatMap((test) => {
+      const ms = this.#times[`${test}Ms`];
+      return ms === null ? [] : { field: timeField, test, value: JSON.stringify(this.#periods.textOf(ms)) };
+    });
+    const field = this.#cause === 'undated' ? timeField : this.#field;
+    return { cause: this.#cause, field, conditions: [...this.#totalWhere, ...range], groups: this.#filter };
   }
 
   #isFlawed(value: JsonValue | undefined, isUndated: boolean): boolean {

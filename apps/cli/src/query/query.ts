@@ -81,7 +81,7 @@ async function run(call: Call): Promise<number> {
     const idle = OPTIONS_OF_ROWS.find((name) => call.flags.has(name) || name in call.values);
     if (idle !== undefined) throw usage(`--events prints records as JSON, and no rows: leave out --${idle}`);
     const { printEvents } = await import('./events.ts');
-    await printEvents(target.api('relay'), source, parameters, call.values.events);
+    await printEvents(call, target.api('relay'), source, parameters, call.values.events);
     return EXIT.ok;
   }
   const { result, unstored } =

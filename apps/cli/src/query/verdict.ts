@@ -14,6 +14,9 @@ interface Origin {
   readonly invoices?: string | null | undefined;
 }
 
+/** The causes for which `query --events` suggests a void. */
+const VOIDED_BY_FLAW: ReadonlySet<string | undefined> = new Set(['missing', 'ungrouped', 'undated']);
+
 /** Whether `query --events` takes this value. */
 export const isEventSelector = (text: string): boolean =>
   /^(all|undated|mistyped|(ungrouped|missing|unreadable)\..+)$/s.test(text);
@@ -24,6 +27,8 @@ export function printVerdict({ warnings, failure }: InvoiceVerdict, origin: Orig
     complain(`${warning.isAccepted ? 'accepted' : 'warning'}: ${warning.message}`);
     const command = warning.isAccepted ? null : eventsCommand(warning, origin);
     if (command !== null) complain(`  list them with: ${command}`);
+    if (command !== null && VOIDED_BY_FLAW.has(warning.cause))
+      complain('  that also says how to replace them all with a void and an import');
     if (!warning.isAccepted) suggestRecovery(warning, origin);
   }
   if (failure === null) return null;

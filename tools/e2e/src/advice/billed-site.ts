@@ -1,3 +1,5 @@
+import { strict as assert } from 'node:assert';
+import { execFileSync } from 'node:child_process';
 import { Deployment, untilPasses } from '../testing/deployment.ts';
 import { root } from '../testing/root.ts';
 import type { Servers } from '../testing/servers.ts';
@@ -52,6 +54,14 @@ export class BilledSite extends Deployment {
     await this.untilFolded();
     const entry = { where, arrived_to: arrivedTo ?? new Date().toISOString(), reason: 'wrong' };
     await this.redefine({ void: [...((this.#table.void ?? []) as object[]), entry] });
+  }
+
+  /** Runs the command that an earlier one has printed after these words, as a shell reads it. */
+  paste({ stderr }: Outcome, words: string, ...options: string[]): Promise<Outcome> {
+    const [, line] = new RegExp(`${words}: tidemark (.*)`).exec(stderr) ?? [];
+    assert.ok(line, stderr);
+    const args = execFileSync('sh', ['-c', `printf '%s\\n' ${line}`], { encoding: 'utf8' });
+    return this.run(...args.trimEnd().split('\n'), ...options);
   }
 
   send(...events: object[]): Promise<{ duplicates: number }> {

@@ -14,8 +14,8 @@ export interface Repair {
   readonly cause: string | null;
   /** Part of what that invoice prints, or of the output that `damage` returns. */
   readonly message?: RegExp;
-  /** A page of the manual, and words with which it gives the same repair. */
-  readonly manual: readonly [page: string, words: string];
+  /** A page of the manual, and words with which it gives the repair. Leave it out if `message` matches the fix. */
+  readonly manual?: readonly [page: string, words: string];
   readonly store?: Store;
   /** Runs before the services start. */
   prepare?(site: BilledSite): unknown;
@@ -67,17 +67,44 @@ function flawed(cause: string, title: string, flaw: object, message: RegExp): Re
     manual: REPLACE_FLAWED,
     damage: (site) => site.send({ ...EXTRA, ...flaw }),
     async follow(site) {
-      await site.voidEvents({ event_id: EXTRA.event_id });
+      await site.voidEvents({ event_id: [EXTRA.event_id] });
       await site.send(RESENT);
     },
     usage: [RESENT],
   };
 }
 
+/** The table also has logins, which never have the field. Another total counts them, so the void must spare them. */
+function lacking(cause: string, field: string, values: readonly unknown[]): Repair {
+  const calls = values.map((_, at) => call(`lacking-${at}`, 2, 1000 * 10 ** at, { type: 'call' }));
+  const totals = { usage: { ...USAGE, where: { type: ['call', null] } }, logins: { by: [], where: { type: 'login' } } };
+  return {
+    title: `calls without ${field} among other events`,
+    cause,
+    message: /how to replace them all with a void and an import/,
+    manual: REPLACE_FLAWED,
+    prepare: (site) => site.define({ totals }),
+    damage(site) {
+      const login = { ...EXTRA, type: 'login', [field]: undefined };
+      return site.send(login, ...calls.map((sound, at) => ({ ...sound, [field]: values[at] })));
+    },
+    async follow(site) {
+      const failed = await site.bill(2);
+      const listed = await site.paste(failed, 'list them with');
+      expect(await site.paste(listed, 'void them with', '--yes')).toMatchObject({ code: 0 });
+      const ids = parseLines<Call>(listed.stdout).map(({ event_id }) => event_id);
+      await site.import(ids.map((id) => ({ ...calls.find(({ event_id }) => event_id === id), event_id: `${id}-2` })));
+      expect(JSON.parse(await site.tidemark('query', 'calls', 'logins', '--wait', '--json'))).toEqual({ count: 1 });
+    },
+    usage: calls,
+  };
+}
+
 const OF_EVENTS: readonly Repair[] = [
   flawed('undated', 'an unreadable time', { time: 'soon' }, /void such events, and send them again .* new id/),
-  flawed('ungrouped', 'no customer', { customer: null }, /void such events, and send them again .* new id/),
-  flawed('missing', 'no amount', { cents: undefined }, /"cents" is missing/),
+  lacking('undated', 'time', [undefined, null]),
+  lacking('ungrouped', 'customer', [undefined, null, '']),
+  lacking('missing', 'cents', [undefined, null]),
   flawed('unreadable', 'an unreadable amount', { cents: '10,00' }, /"cents" is not a number/),
   flawed('misdated', 'a date far ahead', { time: '2099-01-01' }, /void such events, and send them again .* new id/),
   flawed('misdated', 'a date before the first period', { time: '2024-02-10' }, /void them, and resend them/),
