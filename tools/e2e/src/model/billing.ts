@@ -240,12 +240,30 @@ async function voidRecord(model: Model, site: Deployment, pick: Pick): Promise<v
   const record = pick(pick([accepted, accepted, stored].filter(({ length }) => length > 0)));
   const endMs = Date.now() + 1;
   await until(() => Date.now() > endMs);
-  meter.voids.push({ digit: record.digit, arrivedTo: new Date(endMs).toISOString() });
-  record.fate = 'voided';
+  // The variant takes no `pick`, so that a seed makes the same choices on either release.
+  const hasList = model.isUpgraded && meter.voids.length % 3 !== 1;
+  const { where, records } = hasList
+    ? selectByList(record, stored)
+    : { where: { request: record.digit }, records: [record] };
+  meter.voids.push({ where, arrivedTo: new Date(endMs).toISOString() });
+  for (const voided of records) voided.fate = 'voided';
   ledger.incidents.push('a void');
   await reviseMeter(meter, site);
   if (record.flaw !== null && accepted.includes(record) && pick([true, true, false]))
     await sendFlawed(model, site, pick, record.flaw);
+}
+
+/** Selects all records that lack the same field as this one, or else this one and the newest. */
+function selectByList(record: Usage, stored: readonly Usage[]): { where: object; records: Usage[] } {
+  if (record.flaw === 'no amount')
+    return { where: { billable: true, amount: [null] }, records: stored.filter(({ flaw }) => flaw === 'no amount') };
+  if (record.customer === null)
+    return {
+      where: { billable: true, customer: [null, ''] },
+      records: stored.filter(({ customer }) => customer === null),
+    };
+  const records = [record, ...stored.slice(-1)];
+  return { where: { request: records.map(({ digit }) => digit) }, records };
 }
 
 async function backUp(model: Model, site: Deployment, pick: Pick): Promise<void> {

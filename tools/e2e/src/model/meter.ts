@@ -28,8 +28,8 @@ const FLAWED_FIELDS: Record<Flaw, object> = {
 export function writeMeter({ isSender, groups, charts, voids, isSplit }: Meter, site: Deployment): void {
   const usage = { where: { billable: true }, by: [...groups, { field: 'time', every: 'day' }], sum: ['amount'] };
   const chartTotals = Array.from({ length: charts }, (_, at) => [`chart${at}`, { by: ['model'] }]);
-  const entries = voids.map(({ digit, arrivedTo }) => ({
-    where: { request: digit },
+  const entries = voids.map(({ where, arrivedTo }) => ({
+    where,
     arrived_to: arrivedTo,
     reason: 'sent by mistake',
   }));

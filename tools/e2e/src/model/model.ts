@@ -95,7 +95,7 @@ export interface Meter {
   groups: readonly string[];
   /** How many totals it has beside the billed one. */
   charts: number;
-  readonly voids: { readonly digit: number; readonly arrivedTo: string }[];
+  readonly voids: { readonly where: object; readonly arrivedTo: string }[];
   isSplit: boolean;
   /** The last period in which the sender was silent. */
   silentPeriod: number | null;
