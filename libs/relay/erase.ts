@@ -18,6 +18,8 @@ export interface EraseOptions {
   readonly log: Pick<Logger, 'warn'>;
 }
 
+const ERASES_NEWER = 'which also erases any newer ops';
+
 /**
  * Erases a stream, or a table with all its partitions. Heads and layout stay, and later ops follow. Ingest accepts the
  * records of an erased table again. It is not atomic: after a fault with the outcome `partly`, call it again.
@@ -52,7 +54,7 @@ async function acceptRecordsAgain({ announceErasure, log }: EraseOptions, stream
   if (topic === null) return;
   if (announceErasure === null) {
     const what = 'ingest still treats the records of the erased stream as duplicates';
-    return log.warn(call, `${what}: erase it again through a relay with RELAY_INTAKE=on`);
+    return log.warn(call, `${what}: erase it again through a relay with RELAY_INTAKE=on, ${ERASES_NEWER}`);
   }
   const what = 'erased, but ingest was not notified and still treats the records as duplicates';
   await announceErasure(topic).catch(partly(what));
@@ -61,6 +63,6 @@ async function acceptRecordsAgain({ announceErasure, log }: EraseOptions, stream
 function partly(what: string): (cause: unknown) => never {
   return (cause) => {
     const { code, message } = asFault(cause);
-    throw new Fault(code, `${what}: erase it again; ${message}`, { outcome: 'partly', cause });
+    throw new Fault(code, `${what}: erase it again, ${ERASES_NEWER}; ${message}`, { outcome: 'partly', cause });
   };
 }

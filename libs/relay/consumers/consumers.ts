@@ -66,7 +66,8 @@ export class Consumers {
       const all = await consumers.ofStream(stream);
       const existing = all.find((candidate) => candidate.name === name);
       if (existing !== undefined) return { consumer: existing, isNew: false };
-      if (all.length >= NAMES_MAX) throw new Fault('conflict', `the stream has ${NAMES_MAX} consumers: remove one`);
+      if (all.length >= NAMES_MAX)
+        throw new Fault('conflict', `the stream has ${NAMES_MAX} consumers: remove one that is no longer used`);
       const cursor = from === 'head' ? await this.#headFor(stream, kind) : await this.#upToHead(stream, from);
       const [version, generation] = [randomToken(random), randomToken(random)];
       const webhook = kind === 'webhook' ? { generation, sending: null, parked: [], failure: null } : null;

@@ -42,7 +42,7 @@ export interface SplitObstacle {
 const WARNING_MS = 60_000;
 /** The time that a changed table file may take to reach every ingest. */
 const ROLLOUT_MS = 120_000;
-const IN_USE = 'a stream already has a name that its partitions need: export and erase that stream';
+const IN_USE = 'a stream already has a name that its partitions need: if nothing uses that stream, export and erase it';
 const UNRECOVERED = 'the log is a restored copy: run tidemark log recover';
 
 /**

@@ -9,6 +9,8 @@ import type { Payload } from './payload.ts';
 export interface Webhook extends ConsumerKey {
   /** The stream that the entry names, if this is its copy for a partition. */
   readonly table?: string;
+  /** Its stream is the old stream of a split table. */
+  readonly isSplit?: boolean;
   readonly url: string;
   readonly secretFile: string;
   /** The cursor of its row, when that is created. */

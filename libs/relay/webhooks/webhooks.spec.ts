@@ -837,3 +837,14 @@ describe('CON-9: without strict order', () => {
     expect(await site.row()).toMatchObject({ parked: [], failure: null });
   });
 });
+
+test('the advice to rebatch moves only the stream that is stuck', async () => {
+  const site = new Site();
+  const streams = ['0.calls', ...(await writeLayout(site.log, '0.calls', 2))];
+  for (const stream of streams) await site.push(2, stream);
+  site.reply = () => ({ kind: 'unanswered', reason: 'slow', cause: 'timeout' });
+  await site.start({ ...CRM, stream: '0.calls' });
+  const reasonIn = async (stream: string) => (await site.rules.find({ ...CRM, stream })).webhook?.failure?.reason;
+  expect(await reasonIn('0.calls')).toContain('move 0.calls crm 0 --old-stream`');
+  expect(await reasonIn('0.calls~1of2')).toMatch(/move '?0.calls~1of2'? crm 0`/);
+});

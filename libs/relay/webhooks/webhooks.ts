@@ -27,6 +27,7 @@ const SWEEP_MS = 10_000;
 const FORGET_RELAY_MS = 86_400_000;
 /** The number of concurrent writes of a sweep, which must leave connections for the appends. */
 const WRITES_AT_ONCE = 4;
+const NAME_TAKEN = 'a consumer has this name: rename the webhook, or remove the consumer if it is no longer used';
 const NOT_RUNNING = 'some webhooks do not run: the log of the relay says which, and why';
 
 const keyOf = ({ stream, name }: ConsumerKey): string => `${name}/${stream}`;
@@ -119,9 +120,7 @@ export class Webhooks {
       await each(listed, problems, running, create);
       const inherited = missing.filter(({ table, name }) => table && rows.has(keyOf({ stream: table, name })));
       await each(inherited, problems, running, create);
-      for (const [key, row] of rows)
-        if (entries.has(key) && !isWebhook(row))
-          problems.push(problemOf(row, 'a consumer has this name: rename the webhook, or remove the consumer'));
+      for (const [key, row] of rows) if (entries.has(key) && !isWebhook(row)) problems.push(problemOf(row, NAME_TAKEN));
       if (running !== null) await this.#assign(entries, [...rows.values()].filter(isWebhook), problems, running);
     } catch (thrown) {
       problems.push(`the rows of the webhooks cannot be checked: ${asFault(thrown).message}`);
@@ -135,9 +134,12 @@ export class Webhooks {
   async #withPartitions(entries: ReadonlyMap<string, Webhook>): Promise<Map<string, Webhook>> {
     const split = await this.#options.layouts?.among([...entries.values()].map(({ stream }) => stream));
     const all = new Map(entries);
-    for (const webhook of entries.values())
-      for (const stream of split?.get(webhook.stream)?.slice(1) ?? [])
+    for (const webhook of entries.values()) {
+      const partitions = split?.get(webhook.stream)?.slice(1) ?? [];
+      if (partitions.length > 0) all.set(keyOf(webhook), { ...webhook, isSplit: true });
+      for (const stream of partitions)
         all.set(keyOf({ ...webhook, stream }), { ...webhook, stream, table: webhook.stream });
+    }
     return all;
   }
 

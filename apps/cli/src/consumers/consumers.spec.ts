@@ -6,6 +6,8 @@ const CRM =
   `{"stream":"a/b","name":"crm","kind":"webhook","owner":null,"cursor":${LARGE},"head":${LARGE},"lag":0,"moved_at":"T",` +
   '"holder":null,"failure":{"at":"F","reason":"status 500\\u001b[2J","attempts":2},' +
   `"parked":[{"after":1,"last":${LARGE},"id":"msg_1","status":422,"at":"P","retry":true}]}`;
+const splitWith = (row: string): string =>
+  `${CRM.slice(0, -1)},"partitions":2,"partition_rows":[${row.replace('a/b', 'a~1of2')}]}`;
 const MISSING: HttpResponse = { status: 404, body: '{"error":"none"}' };
 
 /** Runs the command against a relay that gives these answers in turn. */
@@ -71,7 +73,12 @@ test.each(['show s', 'create s n', 'create s n --from x', 'move s n', 'move s n 
 );
 
 test('PAR-7: retry all reaches the parked batches of the partitions', async () => {
-  const table = `${CRM.slice(0, -1)},"partition_rows":[${CRM.replace('a/b', 'a~1of2')}]}`;
-  const { asked, code } = await consumers('retry a/b crm all', json(table), json(CRM), json(CRM));
+  const { asked, code } = await consumers('retry a/b crm all', json(splitWith(CRM)), json(CRM), json(CRM));
   expect([code, asked.length, asked[2]]).toEqual([0, 3, `POST /v1/streams/a~1of2/consumers/crm/parked/${LARGE}/retry`]);
+});
+
+test('a move of a split table to 0 moves its partitions, unless it has --old-stream', async () => {
+  const responses = [json(splitWith(CRM)), json(CRM)];
+  expect((await consumers('move a/b crm 0', ...responses)).asked).toHaveLength(2);
+  expect((await consumers('move a/b crm 0 --old-stream', ...responses)).asked).toHaveLength(1);
 });

@@ -62,7 +62,7 @@ function describeStart(stream: string, name: string, hasFile: boolean): string[]
   const move = `tidemark consumers move ${quoted(stream)} ${name} ${new Date().toISOString()}`;
   return [
     `start: the webhook begins ${moment}, and skips the events that are stored until then`,
-    `  to send all events from now on, run this once it has begun: ${move}`,
+    `  to send all events from now on, run this once it has begun, which repeats those sent by then: ${move}`,
   ];
 }
 
