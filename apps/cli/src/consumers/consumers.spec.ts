@@ -1,4 +1,5 @@
 import { type HttpResponse, json, listenPlainly } from '@tidemark/service-kit/plain';
+import { systemClock, systemSleeper } from '@tidemark/service-kit/system';
 import { printedBy } from '../testing/printed.ts';
 
 const LARGE = '9007199254740993';
@@ -6,6 +7,7 @@ const CRM =
   `{"stream":"a/b","name":"crm","kind":"webhook","owner":null,"cursor":${LARGE},"head":${LARGE},"lag":0,"moved_at":"T",` +
   '"holder":null,"failure":{"at":"F","reason":"status 500\\u001b[2J","attempts":2},' +
   `"parked":[{"after":1,"last":${LARGE},"id":"msg_1","status":422,"at":"P","retry":true}]}`;
+const HELD = CRM.replace('"holder":null', '"holder":{"worker":"relay-1","until":"U"}');
 const splitWith = (row: string): string =>
   `${CRM.slice(0, -1)},"partitions":2,"partition_rows":[${row.replace('a/b', 'a~1of2')}]}`;
 const MISSING: HttpResponse = { status: 404, body: '{"error":"none"}' };
@@ -81,4 +83,36 @@ test('a move of a split table to 0 moves its partitions, unless it has --old-str
   const responses = [json(splitWith(CRM)), json(CRM)];
   expect((await consumers('move a/b crm 0', ...responses)).asked).toHaveLength(2);
   expect((await consumers('move a/b crm 0 --old-stream', ...responses)).asked).toHaveLength(1);
+});
+
+describe('remove', () => {
+  const DELETION = 'DELETE /v1/streams/s/consumers/crm';
+  const forSecs = (secs: number, row: string): HttpResponse[] => Array(2 * secs).fill(json(row));
+  let nowMs: number;
+
+  beforeEach(() => {
+    nowMs = 0;
+    jest.spyOn(systemClock, 'monotonic').mockImplementation(() => nowMs);
+    jest.spyOn(systemSleeper, 'sleep').mockImplementation(async (ms) => void (nowMs += ms));
+  });
+  afterEach(() => jest.restoreAllMocks());
+
+  test.each([
+    ['a webhook that no relay runs', '', 12, forSecs(15, CRM)],
+    ['the webhook of a relay that has died', '', 42, [...forSecs(31, HELD), ...forSecs(15, CRM)]],
+    ['a running webhook', '--force', 0, forSecs(1, HELD)],
+    ['a consumer', '', 0, forSecs(1, HELD.replace('webhook', 'consumer'))],
+  ])('deletes %s with the options "%s" after %d seconds', async (_, options, secs, responses) => {
+    const { code, asked } = await consumers(`remove s crm ${options}`, ...responses);
+    expect([code, asked.at(-1), nowMs]).toEqual([0, DELETION, secs * 1000]);
+  });
+
+  test.each([
+    ['a second relay takes over', [...forSecs(11, CRM), ...forSecs(30, HELD)]],
+    ['a relay runs in one partition', forSecs(40, splitWith(HELD))],
+  ])('refuses a webhook that %s', async (_, responses) => {
+    const { code, asked, stderr } = await consumers('remove s crm', ...responses);
+    expect([code, stderr]).toEqual([1, expect.stringContaining('nothing was removed: a relay still runs crm')]);
+    expect(asked).not.toContain(DELETION);
+  });
 });
