@@ -40,10 +40,10 @@ export function parseConsumerName(name: string): string {
   throw new Fault('malformed', `name: ${CONSUMER_NAME_RULE}`);
 }
 
-export function parseParkedSeq(text: string): bigint {
+export function parseParkedSeq(text: string, meaning = 'the last seq of a parked batch'): bigint {
   const seq = parseInt64(text);
   if (seq !== null && seq > 0n) return seq;
-  throw new Fault('malformed', 'seq: must be the last seq of a parked batch, a whole number');
+  throw new Fault('malformed', `seq: must be ${meaning}, a whole number`);
 }
 
 export function decodeNewConsumer(body: Uint8Array): NewConsumer {

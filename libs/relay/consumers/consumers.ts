@@ -12,10 +12,9 @@ import {
   type WebhookState,
 } from '@tidemark/op-store';
 import type { ClaimRequest, CommitRequest, NewConsumer } from '@tidemark/wire';
-import { NO_RESPONSE } from '@tidemark/wire/checks';
+import { NO_RESPONSE, RESEND_PREFIX } from '@tidemark/wire/checks';
 import type { ConsumerStatus, Paged } from '@tidemark/wire/responses';
-import { batchId } from '../webhooks/batch.ts';
-import { PARKED_MAX, withParked } from '../webhooks/settle.ts';
+import { notResent, withResend } from '../webhooks/resend.ts';
 import { claimed, committed } from './lease.ts';
 import { statusOf } from './status.ts';
 
@@ -129,23 +128,23 @@ export class Consumers {
     );
   }
 
-  /** Parks an op that the webhook has passed, and asks for its retry. The new id lets the receiver apply it again. */
-  async resend(key: ConsumerKey, seq: bigint): Promise<Consumer> {
+  /**
+   * Parks an op that the webhook has passed, and asks for its retry. The new id lets the receiver apply it again.
+   * `findObstacle` returns why the webhook's entry would not send the op.
+   */
+  async resend(key: ConsumerKey, seq: bigint, findObstacle: () => Promise<string | null>): Promise<Consumer> {
     const { keeping, clock, random } = this.#options;
-    const refusal = (why: string) => new Fault('conflict', `${why}: nothing was changed`);
-    if (seq <= (await this.#erasedThrough(key.stream))) throw refusal(`op ${seq} was erased`);
-    const range = { after: seq - 1n, last: seq };
-    const id = batchId(randomToken(random), range);
-    const batch = { ...range, id, status: NO_RESPONSE, atMs: clock.now(), wantsRetry: true };
-    return keeping(key.stream, range.after, () =>
-      this.#change(key, ({ cursor, webhook }) => {
-        if (webhook === null) throw refusal(`"${key.name}" is no webhook`);
-        if (seq > cursor) throw refusal(`the webhook has not passed op ${seq} yet`);
-        const holder = webhook.parked.find(({ after, last }) => after < seq && seq <= last);
-        if (holder?.id === id) return null;
-        if (holder) throw refusal(`op ${seq} is parked, so retry the batch ${holder.last}`);
-        if (webhook.parked.length >= PARKED_MAX) throw refusal(`${PARKED_MAX} batches are parked already`);
-        return { webhook: { ...webhook, parked: withParked(webhook.parked, batch) } };
+    if (seq <= (await this.#erasedThrough(key.stream))) throw notResent(`op ${seq} was erased`);
+    const id = RESEND_PREFIX + randomToken(random);
+    const batch = { after: seq - 1n, last: seq, id, status: NO_RESPONSE, atMs: clock.now(), wantsRetry: true };
+    // Refuse before `keeping`, which holds retention back for some minutes if its write throws.
+    withResend(await this.find(key), batch);
+    const obstacle = await findObstacle();
+    if (obstacle !== null) throw notResent(obstacle);
+    return keeping(key.stream, batch.after, () =>
+      this.#change(key, (consumer) => {
+        const webhook = withResend(consumer, batch);
+        return webhook && { webhook };
       }),
     );
   }

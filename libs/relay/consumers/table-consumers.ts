@@ -52,9 +52,14 @@ export class TableConsumers {
     return this.rows.move(key, cursor);
   }
 
-  async resend(key: ConsumerKey, seq: bigint): Promise<Consumer> {
-    await refuseIfSplit(this.#layouts, key.stream, 'name the partition to which the seq belongs');
-    return this.rows.resend(key, seq);
+  /** With the name of a split table, the seq is one of its old stream. */
+  async resend(key: ConsumerKey, seq: bigint, findObstacle: () => Promise<string | null>): Promise<Consumer> {
+    const { cursor } = await this.find(key);
+    if (seq > cursor) {
+      const reason = `not resent, because the cursor of its old stream is ${cursor}`;
+      await refuseIfSplit(this.#layouts, key.stream, `${reason}; name the partition that has the event`);
+    }
+    return this.rows.resend(key, seq, findObstacle);
   }
 
   async remove(key: ConsumerKey): Promise<void> {

@@ -848,3 +848,79 @@ test('the advice to rebatch moves only the stream that is stuck', async () => {
   expect(await reasonIn('0.calls')).toContain('move 0.calls crm 0 --old-stream`');
   expect(await reasonIn('0.calls~1of2')).toMatch(/move '?0.calls~1of2'? crm 0`/);
 });
+
+describe('a resend', () => {
+  const FILTERS = [
+    ['where', { where: parseWhere('{"n":2}') }],
+    ['except', { except: [parseWhere('{"n":1}')] }],
+  ] as const;
+
+  async function withDelivered(entry: Partial<Webhook> = {}) {
+    const site = new Site();
+    await site.events({ n: 1 }, { n: 2 });
+    const relay = await site.start({ ...CRM, ...entry });
+    const rules = new TableConsumers(site.rules, new Layouts(site.log));
+    const resend = (seq: bigint, stream = 's', through: Webhooks = relay) =>
+      rules.resend({ ...CRM, stream }, seq, () => through.findResendObstacle({ ...CRM, stream }, seq));
+    return { site, relay, resend, delivered: site.requests.splice(0) };
+  }
+
+  test('sends only that op, each time under a new id, and leaves the cursor alone', async () => {
+    const { site, resend, delivered } = await withDelivered({ limits: { ...LIMITS, ops: 1 } });
+    for (const seq of [1n, 1n]) {
+      await resend(seq);
+      await site.pass(10);
+    }
+    expect(new Set([...delivered, ...site.requests].map(({ id }) => id)).size).toBe(4);
+    expect([site.sent(), await site.row()]).toMatchObject([[[1], [1]], { cursor: 2n, parked: [], failure: null }]);
+  });
+
+  test('stays parked if the receiver refuses it, and then needs a retry', async () => {
+    const { site, resend } = await withDelivered();
+    site.reply = () => status(500);
+    await resend(1n);
+    await site.pass(10);
+    expect((await site.row()).parked).toMatchObject([{ last: 1n, status: 500, retry: false }]);
+    await expect(resend(1n)).rejects.toThrow('tidemark consumers retry s crm 1');
+  });
+
+  test.each(FILTERS)('is refused if "%s" leaves the op out', async (field, filter) => {
+    const { site, resend } = await withDelivered(filter);
+    await expect(resend(1n)).rejects.toThrow(`"${field}" leaves this op out`);
+    expect((await site.row()).parked).toEqual([]);
+  });
+
+  test.each(FILTERS)('stays parked if only the relay that sends has the "%s"', async (field, filter) => {
+    const { site, relay, resend } = await withDelivered(filter);
+    await resend(1n, 's', await site.start());
+    await site.pass(10);
+    const failure = { reason: expect.stringContaining(`"${field}" leaves this op out`) };
+    expect([site.sent(), await site.row()]).toMatchObject([[], { parked: [{ last: 1n }], failure }]);
+    await quiet(relay.configure([CRM]));
+    await site.rules.retryParked(CRM, 1n);
+    await site.pass(10);
+    expect([site.sent(), await site.row()]).toMatchObject([[[1]], { parked: [], failure: null }]);
+  });
+
+  test('is refused for an op that is above the cursor or erased', async () => {
+    const { site, resend } = await withDelivered();
+    await expect(resend(3n)).rejects.toThrow('has not passed op 3');
+    await site.log.erase('s');
+    await expect(resend(2n)).rejects.toThrow('op 2 was erased');
+  });
+
+  test("takes a split table's name for the old stream, and a partition's name for the partition", async () => {
+    const { site, resend } = await withDelivered({ stream: '0.calls' });
+    await site.push(1, '0.calls');
+    await writeLayout(site.log, '0.calls', 2);
+    await site.push(2, '0.calls~1of2');
+    await site.pass(10);
+    site.sent();
+    await expect(resend(2n, '0.calls')).rejects.toThrow('name the partition');
+    await resend(1n, '0.calls');
+    await resend(2n, '0.calls~1of2');
+    await site.pass(10);
+    const sent = site.requests.map(({ body, seqs }) => `${JSON.parse(body).stream} ${seqs}`);
+    expect(sent.sort()).toEqual(['0.calls 1', '0.calls~1of2 2']);
+  });
+});

@@ -11,8 +11,10 @@ import {
 } from '@tidemark/op-store';
 import { parseLayoutName } from '@tidemark/wire';
 import { MISSING_FIELD } from '@tidemark/wire/checks';
+import { readRange } from './batch.ts';
 import { WebhookDelivery, type DeliveryOptions, type WebhookRow } from './delivery.ts';
 import type { Webhook } from './entry.ts';
+import { findResendObstacle } from './resend.ts';
 
 export interface WebhooksOptions extends DeliveryOptions {
   readonly opStore: DeliveryOptions['opStore'] & Pick<OpStore, 'ends'>;
@@ -68,6 +70,15 @@ export class Webhooks {
   appended(stream: string): void {
     for (const delivery of this.#running.get(stream)?.values() ?? []) delivery.wake();
     if (this.#running.has(parseLayoutName(stream) ?? '')) this.sweepSoon();
+  }
+
+  /** Returns why this relay's entry would not send the op. Without an entry, it leaves that to the delivery. */
+  async findResendObstacle(key: ConsumerKey, seq: bigint): Promise<string | null> {
+    const entries = await this.#withPartitions(this.#entries);
+    const webhook = entries.get(keyOf(key));
+    if (webhook === undefined) return null;
+    const [sequencedOp] = await readRange(this.#options.opStore, key.stream, { after: seq - 1n, last: seq });
+    return findResendObstacle(sequencedOp, webhook);
   }
 
   /** Returns the warnings for `/readyz`, which everybody may read. The failures of requests are in the rows. */

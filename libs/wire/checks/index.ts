@@ -16,7 +16,15 @@ export {
   STALL_MS,
   type StreamFacts,
 } from './check.ts';
-export { describeStatus, mayNameTable, MISSING_FIELD, NO_RESPONSE, tableOf } from './consumers.ts';
+export {
+  describeStatus,
+  isResend,
+  mayNameTable,
+  MISSING_FIELD,
+  NO_RESPONSE,
+  RESEND_PREFIX,
+  tableOf,
+} from './consumers.ts';
 export { isStoreCheck } from './services.ts';
 export { FIX_FILE, MIXED_RULES } from './tables.ts';
 

@@ -116,3 +116,10 @@ describe('remove', () => {
     expect(asked).not.toContain(DELETION);
   });
 });
+
+test("resend says when no relay runs the webhook, and which op a split table's name means", async () => {
+  const { asked, stdout } = await consumers(`resend s crm ${LARGE} 2`, json(HELD), json(splitWith(CRM)));
+  expect(asked[0]).toBe(`POST /v1/streams/s/consumers/crm/resend/${LARGE}`);
+  expect(stdout).toContain(`${LARGE}: will be sent again, and`);
+  expect(stdout).toContain('2: the op from before the split will be sent again once a relay runs the webhook');
+});

@@ -95,10 +95,11 @@ export class ConsumersController {
   @Post(`${ONE}/resend/:seq`)
   @HttpCode(200)
   async resend(@Req() request: Request): Promise<ConsumerStatus> {
-    const { seq } = request.params;
-    const consumer = await this.consumers.resend(keyOf(request), parseParkedSeq(seq));
+    const key = keyOf(request);
+    const seq = parseParkedSeq(request.params.seq, 'the seq of an op');
+    const consumer = await this.consumers.resend(key, seq, () => this.webhooks.findResendObstacle(key, seq));
     this.webhooks.sweepSoon();
-    this.#note(request, 'resend requested', { seq });
+    this.#note(request, 'resend requested', { seq: String(seq) });
     return this.#changed(consumer);
   }
 

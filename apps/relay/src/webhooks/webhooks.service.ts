@@ -1,4 +1,5 @@
 import { Inject, Injectable, type OnModuleInit } from '@nestjs/common';
+import type { ConsumerKey } from '@tidemark/op-store';
 import { TableConsumers, Wakeups, type Webhooks } from '@tidemark/relay';
 import { ServiceContext, ServiceHooks, SETTINGS } from '@tidemark/service-kit';
 import type { RelaySettings } from '../config.ts';
@@ -30,6 +31,10 @@ export class WebhooksService implements OnModuleInit {
     this.#webhooks = open.webhooks;
     hooks.addLoops(open.run);
     hooks.addWarnings(open.warnings);
+  }
+
+  async findResendObstacle(key: ConsumerKey, seq: bigint): Promise<string | null> {
+    return this.#webhooks?.findResendObstacle(key, seq) ?? null;
   }
 
   sweepSoon(): void {

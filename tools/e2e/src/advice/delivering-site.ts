@@ -66,7 +66,7 @@ export class DeliveringSite extends BilledSite {
 
   /** Runs every `consumers move` that the advice spells out. */
   async runMoves(advice: string): Promise<void> {
-    const moves = advice.match(/consumers move \S+ crm \d+/g) ?? [];
+    const moves = advice.match(/consumers move \S+ crm \d+( --old-stream)?/g) ?? [];
     for (const move of moves) await this.tidemark(...move.replaceAll("'", '').split(' '));
   }
 }

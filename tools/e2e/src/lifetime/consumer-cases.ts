@@ -130,6 +130,8 @@ const holdingCases: readonly ConsumerCase[] = [
       expect(deleted).toBeGreaterThan(13n);
       await expect(consumers.create(KEY, { from: 13n, owner: null })).rejects.toMatchObject({ floor: deleted });
       expect(await rig.consumers.ofStream('s')).toEqual([]);
+      await consumers.create(KEY, { from: 'head', owner: null }, 'webhook');
+      await expect(consumers.resend(KEY, deleted, async () => null)).rejects.toMatchObject({ code: 'gone' });
     },
   },
   {
