@@ -4,7 +4,7 @@ import type { StoredMark } from '@tidemark/views';
 import { isRebuildable } from '../epochs/epoch-step.ts';
 import type { RebuildObstacle, StreamEpochFacts } from '../epochs/table-step.ts';
 import type { Rules } from '../epochs/partitions.ts';
-import { findDroppedVoids, isSameVoid } from '../totals/comparison.ts';
+import { findDroppedVoids, haveSameVoids, isSameVoid } from '../totals/comparison.ts';
 import {
   type Definition,
   definitionIn,
@@ -89,18 +89,14 @@ export function describeDivergence(file: FoldRules | null, streams: readonly Str
 
 /** Returns the kinds without which all definitions equal the first, or null if their void entries differ. */
 function findDifferingKinds(first: Definition, all: readonly Definition[]): string[] | null {
-  if (all.some((other) => !haveSameVoids(first, other))) return null;
+  if (all.some((other) => !haveSameVoids(first.void, other.void))) return null;
   const isShared = (kind: string): boolean =>
     all.every((other) => kindsOf(other).includes(kind) && isSameTotal(first, other, kind));
   return [...new Set(all.flatMap(kindsOf))].filter((kind) => !isShared(kind));
 }
 
-function haveSameVoids(a: Definition, b: Definition | null): boolean {
-  return findDroppedVoids(a.void, b?.void).length === 0 && findDroppedVoids(b?.void, a.void).length === 0;
-}
-
 function describeChange(file: Definition, shown: Definition | null): string {
-  const totals = haveSameVoids(file, shown) ? 'totals' : 'totals with the "void" list';
+  const totals = haveSameVoids(file.void, shown?.void) ? 'totals' : 'totals with the "void" list';
   return file.documents === shown?.documents ? `the ${totals}` : `the "documents" and ${totals}`;
 }
 

@@ -18,6 +18,11 @@ export function findDroppedVoids(before: readonly VoidRule[] = [], after: readon
   return before.filter((entry) => !after.some((other) => isSameVoid(entry, other)));
 }
 
+/** Whether both lists have the same entries, in any order. */
+export function haveSameVoids(a: readonly VoidRule[] | undefined, b: readonly VoidRule[] | undefined): boolean {
+  return findDroppedVoids(a, b).length === 0 && findDroppedVoids(b, a).length === 0;
+}
+
 function writeSorted(value: JsonValue): string {
   if (!(value instanceof JsonObject)) return writeJson(value);
   const members = Array.from(value.members, ([key, member]) => `${JSON.stringify(key)}:${writeSorted(member)}`);

@@ -202,7 +202,8 @@ async function decide(call: Call, request: Request, ledger: Ledger): Promise<{ r
   const origin = { call, stream: streamName(tenant, table), query: { where }, invoices };
   const fix = printVerdict(verdict, origin);
   const { findUndeployedVoids } = await import('../reading/undeployed-voids.ts');
-  return { result, fix: findUndeployedVoids({ tenant, table }, facts.watermark) ?? fix };
+  const undeployed = findUndeployedVoids({ tenant, table }, facts.watermark);
+  return { result, fix: undeployed === null ? fix : `${undeployed.what}: ${undeployed.fix}` };
 }
 
 /** The first invoice fixes `--by` for its folder, so a forgotten one is cheapest to repair now. */
@@ -211,9 +212,8 @@ async function noteSingleRow(call: Call, request: Request): Promise<void> {
   const by = query.by === undefined && query.where === undefined ? await suggestBy(request) : undefined;
   if (by === undefined) return;
   complain('note: without --by, this invoice and all later ones of its folder have one row for everybody');
-  complain(
-    `  to begin again, delete ${fileNameOf(1)}, and run: ${formatCommand(call, request, { ...query, by }, true)}`,
-  );
+  const command = formatCommand(call, request, { ...query, by }, true);
+  complain(`  if you have charged nothing from it, delete ${fileNameOf(1)}, and run: ${command}`);
 }
 
 /** The suggestion is only a help, so it does not depend on the fold-worker's response. */

@@ -91,6 +91,8 @@ async function run(call: Call): Promise<number> {
           isStrict,
           planWait: ({ scope, cutoff }) => ({ cutoff, concerns: new Concerns(scope, cutoff, parameters.where) }),
         });
+  // Printing into a pipe can take so long that a later watermark would describe other totals.
+  const watermark = isStrict ? await fetchWatermark(source) : null;
   await printResult(call, result);
   const { body } = result;
   const warnings = [...(unstored?.warnings ?? []), ...warningsIn(result)];
@@ -112,15 +114,15 @@ async function run(call: Call): Promise<number> {
     notes.sayMoved(foldedThrough, BigInt(body.last_seq ?? 0));
     if (!isStrict) await notes.sayIncomplete(foldedThrough, false, { knowsLacks: true, timeoutMs: NOTES_TIMEOUT_MS });
   }
-  if (!isStrict) return EXIT.ok;
-  const watermark = await fetchWatermark(source);
+  if (watermark === null) return EXIT.ok;
   const heldRebuild = findHeldRebuild(watermark);
   noteOpenRange(body.scope?.period?.to ?? parameters.to);
   const causes = [...warnings, ...findUnchecked(stream, body, unstored), ...heldRebuild];
   const fixOfCauses = printVerdict(judge(causes, accepted), origin);
   const { findUndeployedVoids } = await import('../reading/undeployed-voids.ts');
   const topic = topicOf(stream);
-  const fix = (topic && findUndeployedVoids(topic, watermark)) ?? fixOfCauses;
+  const undeployed = topic && findUndeployedVoids(topic, watermark);
+  const fix = undeployed === null ? fixOfCauses : `${undeployed.what}: ${undeployed.fix}`;
   if (fix === null) return EXIT.ok;
   complain(`--strict: do not bill this result, which may be incomplete: ${fix}`);
   return EXIT.failed;

@@ -1,14 +1,14 @@
-import { existsSync } from 'node:fs';
-import { findDroppedVoids } from '@tidemark/fold/comparison';
+// A void is written into the table's file. The services cannot warn of one that has not been deployed to them.
+import { haveSameVoids } from '@tidemark/fold/comparison';
 import { tablesFolderOf } from '@tidemark/service-kit/store-defaults';
-import type { VoidRule } from '@tidemark/tables';
+import type { FoldRules, VoidRule } from '@tidemark/tables';
 import type { TenantTable } from '@tidemark/wire';
 import type { Watermark } from '@tidemark/wire/responses';
 import type { Read } from '../kit/api.ts';
-import { fileOf, parseRules, readTable } from '../kit/table-files.ts';
+import { fileOf, parseRules, readTable, type TablePlace } from '../kit/table-files.ts';
 import { Problem } from '../kit/terminal.ts';
 
-type InEffect = Pick<Read<Watermark>, 'revisions' | 'void' | 'build'>;
+type InEffect = Pick<Read<Watermark>, 'revisions' | 'void'>;
 
 export const shownRevisionOf = ({ revisions }: InEffect): number => revisions['(totals)'] ?? 0;
 
@@ -21,21 +21,27 @@ export function listInEffect({ void: entries = [] }: InEffect): VoidRule[] {
 }
 
 /**
- * Returns what to do if this machine has a file of the table that is not older than the totals, but has other voids.
- * It returns null during a rebuild, when the fold-worker has a newer file too, and for a table without events.
+ * Compares the voids of the totals with the table's file on this machine. Returns null if they agree, if the file is
+ * absent, invalid or older than the totals, or if the table has no events.
  */
-export function findUndeployedVoids(table: TenantTable, mark: InEffect): string | null {
-  const folder = tablesFolderOf(process.env)?.folder;
-  if (folder === undefined || mark.build || mark.revisions['(totals)'] === undefined) return null;
-  const place = { folder, ...table };
-  if (!existsSync(fileOf(place))) return null;
+export function findUndeployedVoids(table: TenantTable, mark: InEffect): { what: string; fix: string } | null {
+  const tables = tablesFolderOf(process.env);
+  if (tables === null) return null;
+  const place = { folder: tables.folder, ...table };
+  const rules = readRules(place);
+  if (rules === null || mark.revisions['(totals)'] === undefined || rules.revision < shownRevisionOf(mark)) return null;
+  if (haveSameVoids(rules.void, listInEffect(mark))) return null;
+  return {
+    what: `${fileOf(place)} has revision ${rules.revision} with other voids than the totals`,
+    fix:
+      'deploy that file, or see tidemark status if you have; ' +
+      `if it belongs to another deployment, run this with an empty ${tables.setting}`,
+  };
+}
+
+function readRules(place: TablePlace): FoldRules | null {
   try {
-    const { revision, void: written = [] } = parseRules(place, readTable(place));
-    const inEffect = listInEffect(mark);
-    const differing = [...findDroppedVoids(written, inEffect), ...findDroppedVoids(inEffect, written)];
-    if (revision < shownRevisionOf(mark) || differing.length === 0) return null;
-    const what = `${fileOf(place)} has revision ${revision} with other voids than the totals`;
-    return `${what}: deploy that file, or if it belongs to another deployment, run TIDEMARK_TABLES_DIR= tidemark ...`;
+    return parseRules(place, readTable(place));
   } catch (error) {
     if (error instanceof Problem) return null;
     throw error;
