@@ -197,6 +197,11 @@ test('ING-9: the tables of a tenant are listed in the order of their names, with
   });
 });
 
+test('ING-9: the fields that repeats may change are listed, for the dry run of an import', () => {
+  const table = { ...openTable('calls'), ignoredInRepeats: [memberField('sent_at')] };
+  expect(list({}, fixedTables({ 0: [table] })).body).toMatchObject({ tables: [{ ignore_in_repeats: ['sent_at'] }] });
+});
+
 test('ING-9, SEC-1: only the tables that the caller may insert into are listed', () => {
   expect(names({ sender: { roles: [], claims: {} } })).toEqual(['open']);
   expect(names({ sender: { roles: ['w'], claims: {} } })).toEqual(['closed', 'open']);

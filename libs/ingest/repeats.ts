@@ -1,5 +1,5 @@
 /** Which parts of a record count when it is compared with another that has its id (ING-13). No I/O. */
-import { WRAPPED_FORMATS, overridesId } from '@tidemark/tables';
+import { type IdField, type SenderFormat, WRAPPED_FORMATS, overridesId } from '@tidemark/tables';
 import {
   type RecordField,
   JsonObject,
@@ -9,7 +9,12 @@ import {
   withoutFields,
 } from '@tidemark/wire';
 import { SHOPIFY_OPTIONAL_FIELDS } from '@tidemark/wire/vendors';
-import type { TableSettings } from './tables.ts';
+
+export interface RepeatRules {
+  readonly idField: IdField;
+  readonly sender: { readonly format: SenderFormat } | null;
+  readonly ignoredInRepeats: readonly RecordField[];
+}
 
 export interface Fingerprints {
   /** The fingerprint of the record as it is stored, without the fields in which a repeat may differ. */
@@ -18,7 +23,7 @@ export interface Fingerprints {
   readonly earlierFingerprints?: () => bigint[];
 }
 
-export function fingerprintsOf(record: JsonValue, table: TableSettings): Fingerprints {
+export function fingerprintsOf(record: JsonValue, table: RepeatRules): Fingerprints {
   const ofDelivery = withoutFields(record, deliveryFields(record, table));
   const content = withoutFields(ofDelivery, table.ignoredInRepeats);
   const fingerprint = fingerprintOf(content);
@@ -31,13 +36,13 @@ export function fingerprintsOf(record: JsonValue, table: TableSettings): Fingerp
 }
 
 /** All fields in which a repeat of the record may differ. */
-export function fieldsIgnoredIn(record: JsonValue, table: TableSettings): readonly RecordField[] {
+export function fieldsIgnoredIn(record: JsonValue, table: RepeatRules): readonly RecordField[] {
   if (table.sender === null) return table.ignoredInRepeats;
   return [...deliveryFields(record, table), ...table.ignoredInRepeats];
 }
 
 /** The fields that come from the headers of a delivery, and are not content. */
-function deliveryFields(record: JsonValue, table: TableSettings): RecordField[] {
+function deliveryFields(record: JsonValue, table: RepeatRules): RecordField[] {
   const format = table.sender?.format;
   // The binary mode always adds it, so a repeat in the structured mode may lack it.
   if (format === 'cloudevents') return [memberField('datacontenttype')];

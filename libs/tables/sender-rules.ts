@@ -59,7 +59,8 @@ export const SENDER_ID_FIELDS: Readonly<Record<SenderFormat, IdField>> = {
 export const WRAPPED_FORMATS: readonly SenderFormat[] = SIGNED_FORMATS.filter((format) => format in HEADER_FIELDS);
 
 /** True if the table has a sender, and two of its records with different ids of the format can be duplicates. */
-export function overridesId({ sender, idField }: { sender?: SenderSettings | null; idField: IdField }): boolean {
+export function overridesId(table: { sender?: Pick<SenderSettings, 'format'> | null; idField: IdField }): boolean {
+  const { sender, idField } = table;
   if (sender == null) return false;
   const members = pathsOf(idField).flatMap((path) => (path.length === 1 ? path : []));
   return pathsOf(SENDER_ID_FIELDS[sender.format])

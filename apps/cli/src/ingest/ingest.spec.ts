@@ -16,6 +16,10 @@ const FILES = {
   'no-id.json': '{"n":1}',
   'a.csv': 'event_id,n\na,1\n',
   'a.json': '{"event_id":"a"}',
+  'retry.json': '{"event_id":"a","meta":{"try":1}}\n{"event_id":"a","meta":{"try":2}}',
+  'modes.json': '{"event_id":"a","datacontenttype":"application/json"}\n{"event_id":"a"}',
+  'deliveries.json': '{"event_id":"a","id":"1"}\n{"event_id":"a","id":"2"}',
+  'price.json': '{"event_id":"a","price":"N/A"}',
   'calls.json': CALLS.join('\n'),
 };
 for (const [name, text] of Object.entries(FILES)) writeFileSync(path.join(folder, name), text);
@@ -92,6 +96,26 @@ test.each([
   ['a.csv --table rides', 5, /tidemark table add rides --from FILE/],
 ])('%s is refused', async (line, code, why) => {
   expect(await ingest(line)).toMatchObject({ code, stderr: like(why) });
+});
+
+test.each([
+  ['retry.json', { ignore_in_repeats: ['/meta/try'] }],
+  ['modes.json', { sender: { format: 'cloudevents' } }],
+  ['deliveries.json', { sender: { format: 'github' } }],
+])('ING-13: a dry run of %s ignores what ingest ignores in the repeats of a table with %j', async (file, rules) => {
+  const valid = { results: [1, 2].map((index) => ({ index, valid: true })) };
+  const tables = { tables: [{ name: 'events', id_field: 'event_id', ...rules }] };
+  expect(await ingest(`${file} --dry-run`, { ingest: valid, tables })).toMatchObject({ code: 0 });
+  expect(await ingest(`${file} --dry-run`, { ingest: valid })).toMatchObject({ code: 1 });
+});
+
+test('--strict warns of an amount that no total can read, and says that it imports the record', async () => {
+  const tables = { tables: [{ name: 'events', id_field: 'event_id', totals: { all: { by: [], sum: ['price'] } } }] };
+  const responses = [{ valid: true }, { ok: true, op: OP }].map((result) => ({ results: [{ index: 1, ...result }] }));
+  expect(await ingest('price.json --strict', { tables, ingest: responses })).toMatchObject({
+    code: 0,
+    stderr: like(/price.json:1: warning: .* not a plain decimal.*\nthese records are imported/),
+  });
 });
 
 describe('--wait', () => {

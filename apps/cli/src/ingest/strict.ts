@@ -14,9 +14,10 @@ export async function checkBeforeImport(job: ImportJob): Promise<void> {
       await dryRun.post(input, { ...reading, fromLine: index === 0 ? job.fromLine : 1 }, progress);
   });
   const { failed } = dryRun.counts;
+  if (failed > 0 || report.warnings > 0) report.gaps?.report();
   if (failed > 0) throw new Problem(`--strict: ${counted(failed, 'record')} cannot be imported`);
   refuseWarnings(report);
-  report.gaps?.report();
+  report.gaps?.report('these records are imported all the same: if they are wrong, replace them (docs/corrections.md)');
 }
 
 export function refuseWarnings({ warnings }: Report): void {

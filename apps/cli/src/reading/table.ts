@@ -6,7 +6,7 @@ import { EXIT, Problem, usage } from '../kit/terminal.ts';
 
 export type Table = Pick<
   ListedTable<Schema>,
-  'name' | 'id_field' | 'dedupe' | 'schema' | 'revision' | 'totals' | 'void_entries' | 'ignore_in_repeats'
+  'name' | 'id_field' | 'dedupe' | 'schema' | 'revision' | 'totals' | 'void_entries' | 'ignore_in_repeats' | 'sender'
 >;
 
 /** Fails if the service is unreachable, or the caller cannot write to the table (with `?for=read`: read it). */
