@@ -1,4 +1,4 @@
-import type { InsertGrant, SenderFormat } from '@tidemark/tables';
+import type { InsertGrant, Reject, SenderFormat } from '@tidemark/tables';
 import { memberField, opIdOf, parseField } from '@tidemark/wire';
 import { EVERYTHING, type Permit } from './permission.ts';
 import { type ResponseDetail, keepingOf } from './rejects.ts';
@@ -23,7 +23,7 @@ beforeEach(() => {
 
 const post = (body: object) => world.post(JSON.stringify(body));
 
-async function rejects(): Promise<{ text: string; error: string; bytes: number }[]> {
+async function rejects(): Promise<Reject[]> {
   const events = await world.queued();
   return events.filter((event) => event.table === 'events_rejected').map(({ data }) => JSON.parse(data));
 }
@@ -127,6 +127,24 @@ test('ING-15: a caller cannot store as a reject what its grant forbids', async (
   const response = await world.service.ingest({ ...head, body, sender: { roles: ['app'], claims: {} } });
   expect(JSON.parse(response.body)).toMatchObject({ failed: 1 });
   expect(await rejects()).toEqual([]);
+});
+
+test.each([
+  [JSON.stringify([GLOBEX]), 200],
+  ['[{"n":NaN}]', 400],
+])('SND-1: the reject of %s names a confined caller, and is kept once for each', async (text, status) => {
+  const grants: InsertGrant[] = [
+    { role: 'app', columns: new Set(['event_id']), checks: [] },
+    { role: 'backend', columns: null, checks: [] },
+  ];
+  table = { ...withSender('json'), grants };
+  await post({ event_id: 'opens the queue' });
+  const head = { tenant: '0', table: 'events', headers: { 'content-type': ['application/json'] }, receivedMs: 0 };
+  const send = (name: string, role: string, body: string) =>
+    world.service.receive({ ...head, body: Buffer.from(body), sender: { name, roles: [role], claims: {} } });
+  for (const name of ['acme', 'acme', 'initech']) expect((await send(name, 'app', text)).status).toBe(status);
+  await send('server', 'backend', '[1]');
+  expect((await rejects()).map(({ caller }) => caller)).toEqual(['acme', 'initech', undefined]);
 });
 
 test('ING-15: equal records without an id are each kept, and again on another day, but not for a retry', async () => {

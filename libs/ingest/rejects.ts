@@ -164,7 +164,7 @@ export class Rejects {
     const text = truncateForReject(whole, this.#options.eventBytesMax);
     if (text !== whole) this.#truncated = error;
     const { permit } = this.#options;
-    const caller = isRestricted(permit) ? (permit.caller ?? '') : undefined;
+    const caller = isRestricted(permit) ? (permit.caller ?? 'unnamed') : undefined;
     const id = this.#identify(source, text === whole ? text : '');
     const reject: Reject = {
       // A grant can add the customer, so equal records of two callers are separate usage.

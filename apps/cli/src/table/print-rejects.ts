@@ -3,6 +3,7 @@ import { identifyReject, type Ledger, parseFilter, readLedger } from '@tidemark/
 import { Concerns } from '@tidemark/fold/concerns';
 import { findSpareIdField, withNewId } from '@tidemark/ingest/new-id';
 import { counted } from '@tidemark/kernel/counted';
+import { someOf } from '@tidemark/kernel/shortened';
 import { type Reject, parseReject, rejectsTable } from '@tidemark/tables';
 import { type RecordField, isEventOf, streamName } from '@tidemark/wire';
 import type { StreamEnds } from '@tidemark/wire/responses';
@@ -21,6 +22,12 @@ import { isPrinted, type RejectOutcome, RejectsReport } from './rejects-report.t
 const BROKEN_BATCH_NOTE =
   'note: a line that begins with [ is a whole batch with broken JSON: move each to a file of its own, correct it, ' +
   'and import that file too (docs/senders.md)';
+const CONFINED_FIX =
+  "which may break their caller's grant: print them with --caller NAME, and import each file with a token that has " +
+  "that caller's roles and claims";
+const CALLER_NOTE =
+  "note: import these only with a token that has this caller's roles and claims, because yours may store what its " +
+  'grant forbids (docs/operating/repair.md#rejects-of-a-confined-caller)';
 
 interface LoggedReject extends Reject {
   readonly arrivedAt: string;
@@ -31,6 +38,7 @@ interface LoggedReject extends Reject {
 /** Prints the record of each selected reject as a line, and fails afterwards if some could not be printed. */
 export async function printRejects(call: Call, table: string): Promise<void> {
   const tenant = tenantOf(call);
+  const { caller } = call.values;
   const { idField, review } = readIdOptions(call, table);
   const findExclusion = await readSelection(call, table);
   const relay = targetOf(call).api('relay');
@@ -52,16 +60,19 @@ export async function printRejects(call: Call, table: string): Promise<void> {
   let printed = 0;
   let truncated = 0;
   let hasBrokenBatch = false;
-  const restricted = new Set<string>();
+  let hasCaller = false;
+  const otherCallers = new Set<string>();
   for await (const page of readRejects(relay, stream, ends)) {
     found += page.length;
     const lines: string[] = [];
     for (const reject of page) {
       const exclusion = findExclusion(reject);
-      if (reject.caller !== call.values.caller) {
-        if (exclusion === null && call.values.caller === undefined) restricted.add(reject.caller!);
+      if (reject.caller !== caller) {
+        if (exclusion === null && reject.caller !== undefined) otherCallers.add(reject.caller);
+        else if (exclusion !== null && caller === undefined) report.add(exclusion);
         continue;
       }
+      hasCaller = true;
       if (exclusion === null && isTruncated(reject)) {
         truncated++;
         continue;
@@ -80,17 +91,17 @@ export async function printRejects(call: Call, table: string): Promise<void> {
   }
   for (const line of report.lines()) complain(line);
   if (hasBrokenBatch) complain(BROKEN_BATCH_NOTE);
+  if (caller !== undefined && printed > 0) complain(CALLER_NOTE);
 
   const gaps: string[] = [];
   if (truncated > 0) gaps.push(`left out ${counted(truncated, 'record')} of which only the beginning was kept`);
-  if (restricted.size > 0)
-    gaps.push(
-      `left out the rejects of ${[...restricted].slice(0, 10).join(', ')}, which may break their grants: print them ` +
-        "with --caller NAME, and import each file with a token that has that caller's roles and claims",
-    );
+  if (caller === undefined && otherCallers.size > 0)
+    gaps.push(`left out the rejects of ${someOf([...otherCallers])}, ${CONFINED_FIX}`);
   if (BigInt(ends.floor) > BigInt(ends.erased_through ?? ends.floor))
     gaps.push(`left out the rejects through seq ${ends.floor}, which retention has deleted`);
   if (gaps.length > 0) throw new Problem([...gaps, `the others were printed; see tidemark documents ${stream}`]);
+  if (caller !== undefined && !hasCaller)
+    throw new Problem(`--caller: no reject names ${caller}; without this option, the names are listed`, EXIT.notFound);
   if (found === 0) complain(`${stream} has no rejects`);
   else if (printed === 0) complain('every reject was left out, so there is nothing to import');
 }

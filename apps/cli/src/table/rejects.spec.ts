@@ -79,6 +79,15 @@ test('print fails after the other records if one is truncated or deleted', async
   expect(await print([whole], '', { floor: 3 })).toMatchObject({ ...others, stderr: like(/retention has deleted/) });
 });
 
+test('print keeps the rejects of each confined caller apart, so that an import can apply its grant', async () => {
+  const of = (caller: string, text: string): string => JSON.stringify({ ...JSON.parse(aReject(text)), caller });
+  const rejects = [of('acme', '{"n":500}'), aReject('{"n":1}'), of('globex', '{"n":2}')];
+  expect(await print(rejects)).toEqual({ code: 1, stdout: '{"n":1}\n', stderr: like(/of acme, globex, .*--caller/) });
+  expect(await print(rejects, '--caller acme')).toEqual({ code: 0, stdout: '{"n":500}\n', stderr: like(/its grant/) });
+  expect(await print(rejects, '--caller acne')).toMatchObject({ code: 5, stdout: '' });
+  expect(await print(rejects, '--where {"n":1}')).toEqual({ code: 0, stdout: '{"n":1}\n', stderr: like(/out 2 rec/) });
+});
+
 test('print fails for a mistyped table, whose empty output would look like success', async () => {
   expect(await print([], '', { head: 0, floor: 0 })).toMatchObject({ code: 5, stdout: '' });
 });
