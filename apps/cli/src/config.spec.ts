@@ -29,8 +29,8 @@ test('an empty variable keeps a setting of the file away', () => {
   expect(load('TIDEMARK_STORE=postgres', { TIDEMARK_STORE: '' }).env).toEqual({ TIDEMARK_STORE: '' });
 });
 
-test('a blank value does not take the next line', () => {
-  expect(load('SECRET= \n\nTIDEMARK_DATA=d\n').env).toEqual({ TIDEMARK_DATA: 'd' });
+test.each([' \n\n', '\t\n', ' \r\n'])('the blank value %j does not take the next line', (blank) => {
+  expect(load(`SECRET=${blank}TIDEMARK_DATA=d\n`).env).toEqual({ TIDEMARK_DATA: 'd' });
 });
 
 test('the file of another program changes nothing', () => {

@@ -1,9 +1,9 @@
 // An example of a developer's own module, and of its test with @nestjs/testing.
-import { Inject, Injectable, Module } from '@nestjs/common';
+import { HttpException, Inject, Injectable, Module } from '@nestjs/common';
 import { Test } from '@nestjs/testing';
 import { MemoryBroker } from '@tidemark/broker/testing';
 import { MemoryDedupeStore, MemoryDeduplicator } from '@tidemark/dedupe/testing';
-import { IngestService, defaultTables } from '@tidemark/ingest';
+import { type IngestCaller, IngestService, defaultTables } from '@tidemark/ingest';
 import { ManualTime } from '@tidemark/kernel/testing';
 import { SETTINGS, ServiceContext, parseSettings } from '@tidemark/service-kit';
 import { TestProcess } from '@tidemark/service-kit/testing/service';
@@ -28,13 +28,16 @@ class PingService {
     @Inject(SETTINGS) private readonly settings: IngestSettings,
   ) {}
 
-  async ping(id: string): Promise<string> {
+  /** A controller passes `identityOf(request) ?? undefined` as `sender`, so that the table's grants apply. */
+  async ping(table: string, id: string, sender: IngestCaller | undefined): Promise<string> {
     const body = Buffer.from(JSON.stringify({ event_id: id, port: this.settings.INGEST_ADDR.port }));
     if (body.length > this.quota.eventBytesMax) return 'over quota';
     const [tenant] = this.stores.tables.tenants();
-    const head = { tenant, table: 'events', contentType: 'application/json' };
+    const head = { tenant, table, sender, contentType: 'application/json' };
     const response = await this.ingest.ingest({ ...head, body, receivedMs: this.context.clock.now() });
-    return String(response.body);
+    // A refusal is returned, not thrown.
+    if (response.status !== 200) throw new HttpException(response.body, response.status);
+    return response.body;
   }
 }
 
@@ -59,9 +62,11 @@ test('a module of your own injects the flows, the stores and the settings', asyn
     .compile();
 
   const pings = module.get(PingService);
-  expect(await pings.ping('a')).toBe('{"ok":true}');
-  expect(await pings.ping('a')).toBe('{"duplicate":true}');
-  expect(await pings.ping('b'.repeat(40))).toBe('over quota');
+  const caller = { name: 'monitor', roles: [], claims: {} };
+  await expect(pings.ping('unknown', 'a', caller)).rejects.toMatchObject({ status: 404 });
+  expect(await pings.ping('events', 'a', caller)).toBe('{"ok":true}');
+  expect(await pings.ping('events', 'a', caller)).toBe('{"duplicate":true}');
+  expect(await pings.ping('events', 'b'.repeat(40), caller)).toBe('over quota');
   expect(await broker.stats('0')).toMatchObject({ messages: 1n });
   await module.close();
 });
