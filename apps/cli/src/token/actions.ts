@@ -32,12 +32,14 @@ export async function add(call: Call): Promise<void> {
   if (namesakes.length > 0) say(`still in the file with this name: ${namesakes.map(idOf).join(', ')}`);
 }
 
-/** An existing file may hold the only copy of a token that is in use. */
+/** Writes a new private file. It never overwrites a file, which may hold the only copy of a token that is in use. */
 function saveToken(file: string, token: string): void {
   try {
     writeFileSync(file, `${token}\n`, { flag: 'wx', mode: 0o600 });
   } catch (error) {
-    throw new Problem(`--save: ${messageOf(error)}; no token was added`);
+    const exists = (error as NodeJS.ErrnoException).code === 'EEXIST';
+    const reason = exists ? `${file} already exists, so name a new file` : messageOf(error);
+    throw new Problem(`--save: ${reason}; no token was added`);
   }
 }
 

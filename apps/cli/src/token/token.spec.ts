@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -48,13 +49,14 @@ test('--save writes the token to a new private file, and a failure leaves neithe
   const saved = path.join(folder, 'app.token');
   const add = () => token(`add --name app --streams a --save ${saved}`);
   fs.writeFileSync(file, 'broken');
-  await add().catch(() => {});
+  expect(await add()).toMatchObject({ code: 1, stderr: like('was not changed') });
   expect(fs.existsSync(saved)).toBe(false);
   fs.rmSync(file);
   expect((await add()).stdout).not.toContain('tdm_');
   const secret = fs.readFileSync(saved, 'utf8');
   expect([secret, fs.statSync(saved).mode & 0o777]).toEqual([like(/^tdm_\S+\n$/), 0o600]);
-  await add().catch(() => {});
+  expect(text()).toContain(createHash('sha256').update(secret.trim()).digest('hex'));
+  expect(await add()).toMatchObject({ code: 1, stderr: like('name a new file; no token was added') });
   expect([fs.readFileSync(saved, 'utf8'), names()]).toEqual([secret, ['app']]);
 });
 
