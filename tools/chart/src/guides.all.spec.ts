@@ -90,8 +90,8 @@ helmTest('the complete values file of the Kubernetes guide renders, also with ea
   expect(podOf(objects, 'tidemark-relay').containers[0].image).toMatch(/^registry\.example\/team\//);
   expect(named(objects, 'Deployment', 'tidemark-relay').spec.replicas).toBe(3);
   // The tables are deployed with the same file, so that their upgrade keeps the preset.
-  for (const page of ['kubernetes.md', 'tables.md'])
-    expect(read(`operating/${page}`)).toMatch(/^ *helm .* --values values\.yaml/m);
+  for (const page of ['operating/kubernetes.md', 'examples/deploy/helm-upgrade.sh'])
+    expect(read(page)).toMatch(/^ *helm .* --values values\.yaml/m);
 
   expect(examples.length).toBeGreaterThan(0);
   for (const example of examples) {
@@ -101,7 +101,7 @@ helmTest('the complete values file of the Kubernetes guide renders, also with ea
   }
 });
 
-helmTest('helm-upgrade.sh passes every table file unchanged, and stops without the folder', async (helm) => {
+helmTest('helm-upgrade.sh needs the tables, passes each file unchanged, and waits for old pods', async (helm) => {
   const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-deploy-'));
   const write = (file: string, text: string): void => {
     mkdirSync(path.dirname(path.join(folder, file)), { recursive: true });
@@ -112,8 +112,11 @@ helmTest('helm-upgrade.sh passes every table file unchanged, and stops without t
     write('values.yaml', read('examples/deploy/postgres-values.yaml'));
     // Renders what `helm upgrade --install` would send to a cluster.
     write('bin/helm', `#!/bin/sh\nshift 2\nexec '${helm.file}' template "$@"\n`);
+    write('bin/kubectl', '#!/bin/sh\necho "$*" > last-call\ncase "$*" in *"get pods"*) echo old-1 old-2; esac\n');
     const env = { ...process.env, PATH: `${path.join(folder, 'bin')}${path.delimiter}${process.env['PATH']}` };
-    const upgrade = () => run('bash', [path.join(docs, 'examples/deploy/helm-upgrade.sh')], { cwd: folder, env });
+    const args = ['-n', 'shop', '--set', 'pod.replicas=3', '--kube-context=test'];
+    const upgrade = () =>
+      run('bash', [path.join(docs, 'examples/deploy/helm-upgrade.sh'), ...args], { cwd: folder, env });
     await expect(upgrade()).rejects.toThrow('tables');
 
     const [tenant, table] = ['{"budget":9007199254740993}', '{"id_field":"call_id"}'];
@@ -121,6 +124,8 @@ helmTest('helm-upgrade.sh passes every table file unchanged, and stops without t
     write('tables/0/tables/calls.json', table);
     const { data } = named(objectsOf(await upgrade()), 'ConfigMap', 'tidemark-tenants');
     expect(data).toEqual({ 'acme.tenant.json': tenant, '0.tables.calls.json': table });
+    const lastCall = readFileSync(path.join(folder, 'last-call'), 'utf8');
+    expect(lastCall).toMatch(/ -n shop --context=test wait --for delete .* pod old-1 old-2\n$/);
   } finally {
     rmSync(folder, { recursive: true });
   }

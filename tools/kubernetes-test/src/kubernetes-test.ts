@@ -4,6 +4,7 @@
 // Requests that may fail under load:
 // - rolling updates, a drain of the node: none.
 // - an upgrade that forgets the table files, refused and then forced (`postgres`): none.
+// - upgrades that add a table and void one of its events, before an invoice (`postgres`): none.
 // - a pod is killed or runs out of memory: those on its connections, and repeats whose ids it still claims.
 // - Postgres restarts, the NATS leader is killed, DNS stops for 20 s: all, but no service may restart.
 //
@@ -49,6 +50,7 @@ import { Installation, type Preset, missing, serverImages } from './installation
 import { consoleProblems, doctorProblems } from './operator.ts';
 import { openDoors } from './policies.ts';
 import type { RemoteClient } from './remote-client.ts';
+import { voidedEvents } from './voided-events.ts';
 
 /** With the file of the client that runs in the cluster. */
 export interface KubernetesHands extends Hands {
@@ -89,7 +91,7 @@ function withFaults({ presets, updates, measure }: Arguments): Trial[] {
   const ofPods = [...Array.from({ length: updates }, () => update), drain, kill, outOfMemory];
   const faults = {
     dev: [{ ...update, name: 'update of the one pod', mayFail: 'cuts' } as const],
-    postgres: [forgottenTables, ...ofPods, postgresOutage, dnsAway],
+    postgres: [forgottenTables, voidedEvents, ...ofPods, postgresOutage, dnsAway],
     aws: [...ofPods, natsLeaderGone, dnsAway],
   };
   return presets.map((preset) => ({

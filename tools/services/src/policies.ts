@@ -65,7 +65,9 @@ export function rightsIn(...policies: readonly string[]): ReadonlySet<string> {
 function rightsOf({ Effect, Action, Resource, ...others }: Statement): string[] {
   if (Effect !== 'Allow' || Object.keys(others).length > 0)
     throw new Error('the fault proxy evaluates only Allow statements without conditions');
-  const arn = Resource['Fn::Sub'].replace('.Arn}*', '.Arn}');
-  const place = arn === '${OpsTable.Arn}/stream/*' ? 'stream' : /^\$\{(\w+)Table\.Arn\}$/.exec(arn)?.[1]?.toLowerCase();
+  const arn = Resource['Fn::Sub'];
+  // A table's ARN must end in `*`, so that the policy also covers a restored copy.
+  const place =
+    arn === '${OpsTable.Arn}*/stream/*' ? 'stream' : /^\$\{(\w+)Table\.Arn\}\*$/.exec(arn)?.[1]?.toLowerCase();
   return Action.map((action) => action.replace('dynamodb:', `${place ?? arn} `).replace('s3:', 'archive '));
 }

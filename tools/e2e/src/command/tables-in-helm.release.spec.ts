@@ -10,7 +10,7 @@ import { buildServices } from '../testing/service-process.ts';
 
 const helmTest = programTests('helm');
 const FILE = 'tables/0/tables/calls.json';
-const GUIDE = readFileSync(path.join(root, 'docs/operating/tables.md'), 'utf8');
+const SCRIPT = readFileSync(path.join(root, 'docs/examples/deploy/helm-upgrade.sh'), 'utf8');
 
 helmTest(
   'a table with a filter and a void keeps its totals through Helm, and an old copy of its file is refused',
@@ -37,7 +37,8 @@ helmTest(
       const objects = yaml.parseAllDocuments(manifests).map((document) => document.toJSON());
       return Object.values(objects.find((object) => object?.metadata.name === 'tidemark-tenants').data).join();
     };
-    const script = /```bash\n([^`]*--set-file[^`]*)```/.exec(GUIDE)![1]!;
+    // The rest of the script waits for a cluster.
+    const script = SCRIPT.slice(0, SCRIPT.indexOf(' --wait'));
     const asFile = render(script, {});
     const asValues = render(/^helm .*/m.exec(script)![0], { tenants: { '0/tables/calls.json': table } });
     expect(asFile).toBe(JSON.stringify(table));
