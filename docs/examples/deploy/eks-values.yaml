@@ -32,6 +32,7 @@ ingress:
     alb.ingress.kubernetes.io/scheme: internal # change: internet-facing, for callers outside the VPC
     alb.ingress.kubernetes.io/target-type: ip
     alb.ingress.kubernetes.io/healthcheck-path: /readyz
+    alb.ingress.kubernetes.io/load-balancer-attributes: idle_timeout.timeout_seconds=300
     alb.ingress.kubernetes.io/listen-ports: '[{"HTTPS":443}]'
     # change: a certificate for the three host names
     alb.ingress.kubernetes.io/certificate-arn: arn:aws:acm:eu-central-1:111122223333:certificate/ID
