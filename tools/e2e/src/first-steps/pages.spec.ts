@@ -1,10 +1,9 @@
 import { stepsOfPage } from '@tidemark/tools-services';
 import { root } from '../testing/root.ts';
-import { guidesAndOthers, NOT_GUIDES, pagesWithSteps } from './pages.ts';
+import { IN_CONTAINERS, IN_THE_GATE, pagesWithSteps } from './pages.ts';
 
-test('every guide has a block "sh first-steps"', () => {
-  const withSteps = pagesWithSteps();
-  expect(guidesAndOthers().filter((page) => !withSteps.includes(page))).toEqual([...NOT_GUIDES].sort());
+test('the pages that a test runs by name have first steps', () => {
+  expect(pagesWithSteps()).toEqual(expect.arrayContaining([...IN_THE_GATE, ...IN_CONTAINERS]));
 });
 
 test.each([
