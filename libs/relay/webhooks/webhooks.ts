@@ -25,6 +25,7 @@ export interface WebhooksOptions extends DeliveryOptions {
 }
 
 const LEASE_MS = 30_000;
+/** Without a notification, another relay's op is noticed this late. DynamoDB bills each sweep, also when idle. */
 const SWEEP_MS = 10_000;
 const FORGET_RELAY_MS = 86_400_000;
 /** The number of concurrent writes of a sweep, which must leave connections for the appends. */

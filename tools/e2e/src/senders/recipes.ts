@@ -14,8 +14,8 @@ const read = (name: string): string => readFileSync(path.join(root, 'docs', name
 /** The blocks of code in a section, and the programs that it links to. */
 const blocksOf = (section: string): Block[] => [
   ...[...section.matchAll(/^```(\w+)\n(.*?)^```/gms)].map(([, language = '', code = '']) => ({ language, code })),
-  ...[...section.matchAll(/\]\((examples\/senders\/[\w-]+\.mjs)\)/g)].map(([, name = '']) => ({
-    language: 'js',
+  ...[...section.matchAll(/\]\((examples\/senders\/[\w-]+\.(?:mjs|conf))\)/g)].map(([, name = '']) => ({
+    language: name.endsWith('.conf') ? 'conf' : 'js',
     code: read(name),
   })),
 ];
