@@ -1,7 +1,7 @@
 // node tools/launcher/build-client.mjs [FOLDER [--unpacked]] -> dist/libs/client, or the folder: @tidemark/client with
 // its packed file.
 import { execFileSync } from 'node:child_process';
-import { copyFile, readFile, rm, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { rolldown } from 'rolldown';
 import { dts } from 'rolldown-plugin-dts';
@@ -33,7 +33,7 @@ const manifest = {
   type: 'module',
   sideEffects: false,
   exports: { '.': entry('index'), './exact': entry('exact') },
-  files: ['*.js', '*.d.ts', 'commonjs'],
+  files: ['*.js', '*.d.ts', 'commonjs', 'examples'],
   engines: { node: '>=20.3' },
 };
 
@@ -84,9 +84,15 @@ const meterPage = await readFile(path.join(root, 'docs/meter.md'), 'utf8');
 const page = `${clientPage}\n${meterPage}`
   .replaceAll('(../meter.md)', '(#the-meter)')
   .replaceAll('(protocol/client.md#', '(#');
-const ownPage = page.replaceAll(/(?<=['`])tidemark\/client/g, '@tidemark/client');
+const withOwnName = (text) => text.replaceAll(/(?<=['`])tidemark\/client/g, '@tidemark/client');
+await mkdir(path.join(folder, 'examples'));
+for (const name of ['groceries.js', 'groceries-live.js', 'groceries-log.js']) {
+  const example = await readFile(path.join(root, 'docs/examples', name), 'utf8');
+  await writeFile(path.join(folder, 'examples', name), withOwnName(example));
+}
+const ownPage = withOwnName(page).replaceAll('(../examples/groceries', '(./examples/groceries');
 // The package does not have the other pages.
-await writeFile(path.join(folder, 'README.md'), ownPage.replace(/\[([^\]]+)\]\((?!#|https?:)[^)]*\)/g, '$1'));
+await writeFile(path.join(folder, 'README.md'), ownPage.replace(/\[([^\]]+)\]\((?!#|https?:|\.\/examples)[^)]*\)/g, '$1'));
 if (process.argv[3] !== '--unpacked') {
   const packed = execFileSync(...npmCommand(['pack', '--silent', '--ignore-scripts']), {
     cwd: folder,
