@@ -115,6 +115,8 @@ export class SwitchGate {
     const added = without(uncounted, [{ from: 0n, to: after }]);
     const lastCopy = findLastCopy(facts, wanted);
     if (added.length === 0 && lastCopy === null && (!isSplit || build.notes?.caughtUp)) return build;
+    // In a restored or adopted log, this can overlook a vanished op below unused seqs, or at the end of a timeline that
+    // is older than the latest ten. `log verify` does not show the loss of a timeline's last ops either.
     const mayBeLoss = added.length > 0 && !mayLackOps(facts);
     const lost = mayBeLoss ? without(added, await findUncounted(views, stream, shown, after)) : [];
     const notes = {

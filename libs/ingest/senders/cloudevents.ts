@@ -38,7 +38,8 @@ function attributesOf(headers: Headers): Map<string, string> {
 
 /**
  * Some SDKs do not encode their headers. So what cannot be decoded stays as it is, like the % of `100%`, and bytes
- * above ASCII are read as UTF-8, or else as Latin-1. The attribute is then the same as in the structured mode.
+ * above ASCII are read as UTF-8, or else as Latin-1. The attribute is then the same as in the structured mode, except
+ * if it contains a valid escape such as `%20`. Such an event has two ids if its attempts use both modes.
  */
 function attributeOf(value: string): string {
   const bytes = Buffer.from(unquoted(value), 'latin1');

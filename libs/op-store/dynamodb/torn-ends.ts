@@ -24,6 +24,8 @@ const CALLS_MAX = 8;
  * A backup has each item as of a moment of its own, usually much less than a second apart. So among the last ops before
  * a restore some may be missing, and some may lack their claims (LIF-13). The registry is from a later second, and may
  * have listed or cut ops that the ops table never had.
+ *
+ * A missing op gets no claim back if retention had deleted it, or if its segment is damaged. A repeat is stored again.
  */
 export class TornEnds {
   readArchive: ArchiveReader = async () => [];

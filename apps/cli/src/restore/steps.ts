@@ -1,4 +1,8 @@
 // The steps of `tidemark restore`: copy the files, begin a timeline, recover from the archive, verify.
+//
+// The check for running services cannot see those on DynamoDB or behind a transaction pooler, nor those of another
+// Postgres role without `pg_read_all_stats`. Among files that were copied by hand, a forgotten one is detected only if
+// log and queue are both in SQLite, and a leftover `-wal` file only if nothing has ever opened the backup.
 import { randomUUID } from 'node:crypto';
 import { existsSync, realpathSync } from 'node:fs';
 import path from 'node:path';

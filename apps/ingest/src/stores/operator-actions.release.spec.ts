@@ -1,6 +1,6 @@
 /**
  * An operator's actions in random order, on a real NATS server. TIDEMARK_SEED is the first seed. Every sequence stays
- * clear of the misses in docs/operating/repair.md: a new list keeps an address, and a relay stores what it fetches.
+ * clear of the misses in libs/ingest/queue-losses.ts: a new list keeps an address, and a relay stores what it fetches.
  */
 import path from 'node:path';
 import { type Broker, INTAKE_CONSUMER, mayHaveLost, restoresOf } from '@tidemark/broker';

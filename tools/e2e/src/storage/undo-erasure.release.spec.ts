@@ -26,9 +26,7 @@ test("the manual's commands undo the erasure of a split table", async () => {
   await using copy = new MeteredSite();
   await copy.tidemark('restore', path.join(site.folder, 'monday'), '--leave-archive');
   await copy.start(['relay']);
-  const manual = readFileSync(path.join(root, 'docs/operating/repair.md'), 'utf8');
-  const script = /tidemark pull 0.rides --old-stream[^`]*/
-    .exec(manual)![0]
+  const script = readFileSync(path.join(root, 'docs/examples/undo-erasure.sh'), 'utf8')
     .replaceAll('127.0.0.1:9001', copy.env.RELAY_ADDR!)
     .replaceAll('127.0.0.1:8787', site.env.RELAY_ADDR!)
     .replaceAll('tidemark ', '"$NODE" tidemark.mjs ');
