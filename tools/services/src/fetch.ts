@@ -4,7 +4,6 @@ import { composeCommand } from './compose.ts';
 import { type CondaProgram, condaProgram } from './conda.ts';
 import { installPackage } from './debian.ts';
 import { dynamodbProgram } from './dynamodb.ts';
-import { etcdProgram } from './kubernetes.ts';
 import { natsProgram } from './nats.ts';
 import { pgbouncerPackage } from './pgbouncer.ts';
 import { postgresPrograms } from './postgres.ts';
@@ -31,9 +30,8 @@ const NEEDED: Readonly<Record<GateStep, Fetches>> = {
     pgbouncer: async (env) => (await onPath('pgbouncer', env)) ?? pgbouncerPackage(env),
     'docker compose': composeCommand,
     promtool: (env) => prometheusProgram('promtool', env),
-    etcd: etcdProgram,
     chromium: chromiumProgram,
-    ...ofConda('helm', 'kubectl', 'kube-apiserver', 'weed', 'actionlint', 'python3'),
+    ...ofConda('helm', 'kubectl', 'weed', 'actionlint', 'python3'),
   },
 };
 

@@ -63,7 +63,7 @@ export async function startKubernetesApi(parent: string, env: NodeJS.ProcessEnv)
   }
 }
 
-export async function etcdProgram(env: NodeJS.ProcessEnv): Promise<string> {
+async function etcdProgram(env: NodeJS.ProcessEnv): Promise<string> {
   return (await onPath('etcd', env)) ?? debianFile('etcd-server', 'usr/bin/etcd', env);
 }
 
