@@ -92,7 +92,10 @@ for (const name of ['groceries.js', 'groceries-live.js', 'groceries-log.js']) {
 }
 const ownPage = withOwnName(page).replaceAll('(../examples/groceries', '(./examples/groceries');
 // The package does not have the other pages.
-await writeFile(path.join(folder, 'README.md'), ownPage.replace(/\[([^\]]+)\]\((?!#|https?:|\.\/examples)[^)]*\)/g, '$1'));
+await writeFile(
+  path.join(folder, 'README.md'),
+  ownPage.replace(/\[([^\]]+)\]\((?!#|https?:|\.\/examples)[^)]*\)/g, '$1'),
+);
 if (process.argv[3] !== '--unpacked') {
   const packed = execFileSync(...npmCommand(['pack', '--silent', '--ignore-scripts']), {
     cwd: folder,
