@@ -9,6 +9,9 @@ const UNREACHABLE_MS = 10_000;
  * Tells whether this process has lost a store, so that it can leave its work to a replica that has not. Failed work
  * does not show that, because one stream may be throttled or broken, and a replica without work has no failures. So a
  * quiet store is pinged, and it is unreachable when neither pings nor work have had a response for ten seconds.
+ *
+ * A takeover helps only if another replica can do better. A single replica therefore keeps its work, as do all replicas
+ * in a common outage.
  */
 export class StoreWatch {
   readonly #ping: () => Promise<unknown>;

@@ -44,7 +44,10 @@ interface Compared extends StreamHead {
   readonly standing: ViewState | undefined;
 }
 
-/** The `streamRestMs` for DynamoDB, where a sweep and a report to retention each cost 3 read units for a stream. */
+/**
+ * The `streamRestMs` for DynamoDB, where a sweep and a report to retention each cost 3 read units for a stream.
+ * Together they then average at most about 25 read units a second, and with ten million streams repeat after 29 days.
+ */
 export const STREAM_REST_MS = 250;
 
 const PAGE_STREAMS = 500;

@@ -45,7 +45,10 @@ export const dynamodbSettings = {
   DYNAMODB_ENDPOINT: z
     .url({ protocol: /^https?$/, error: 'must be a URL such as http://127.0.0.1:8000' })
     .optional()
-    .describe('URL of DynamoDB Local or another emulator; unset: AWS'),
+    .describe(
+      'URL of DynamoDB Local or another emulator; on loopback, dummy credentials are used unless a variable such as ' +
+        'AWS_PROFILE names real ones; unset: AWS',
+    ),
   AWS_REGION: z
     .string()
     .min(1)

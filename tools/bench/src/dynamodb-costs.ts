@@ -1,6 +1,18 @@
 // What events and idle time cost on DynamoDB: the three services at their defaults, on the stand-in behind a proxy that
 // counts units. It prints the tables of docs/operating/dynamodb.md.
 //   node tools/bench/src/dynamodb-costs.ts [--quick | --publish]
+//
+// These costs are calculated, and explain a count that changes:
+//   a new event id                    2 writes
+//   /readyz of ingest                 1 write
+//   ingest's check of a busy queue    1 write every 15 s; 4 if NATS_URL lists three servers
+//   the relay's check for a restore   a DescribeTable and about 4 reads every 10 s
+//   an idle webhook                   1 read every 10 s on each relay, and 1 for each scrape of metrics
+//   a stream on which readers wait    1 read a second on each relay with NATS, or 10 without
+//   folding a page of ops             1 write for each changed document, and 1 for the watermark
+//   reading a document                2 strongly consistent reads
+//   a busy shard                      5 or more reads of Streams and up to 1 write a second
+//   the leases of shards              1 read a second on each worker, for every 50 leases
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -112,13 +112,12 @@ export function figureBlocks(source: SourceFile): Record<string, Blocks> {
     Object.fromEntries(names.map((name) => [`figures-${name}`, fullTable(figures[name], COLUMNS[name])]));
   return {
     'README.md': { 'figures-summary': summary(figures) },
-    'docs/operating/performance.md': tables('whole-path', 'steady', 'peers', 'queries'),
+    'docs/operating/performance.md': tables('whole-path', 'steady', 'peers', 'queries', 'partitions'),
     'docs/operating/sizing.md': {
       ...tables('cores', 'spread', 'large'),
       'figures-units': steadyUnits(figures),
     },
     'docs/operating/dynamodb.md': tables('dynamodb-costs', 'dynamodb-storage'),
-    'docs/internals/scale.md': tables('partitions'),
   };
 }
 
