@@ -30,10 +30,8 @@ export function refuse(status: number, error: string, detail: RefusalDetail = {}
 
 /**
  * How a duplicate compares with the record that its id stands for. `unknown`: the id is stored without a fingerprint.
- */
-/**
- * How a duplicate compares with the record that committed its id. If a post with an unknown outcome was stored, and its
- * retry had other content, that record is the retry, although the log has kept the first.
+ * If a post with an unknown outcome was stored, and its retry had other content, that record is the retry, although the
+ * log has kept the first.
  */
 export type DuplicateContent = 'same' | 'different' | 'unknown';
 
