@@ -93,12 +93,30 @@ describe('the void that --events suggests', () => {
 
   test('leaves an unreadable time to a list of ids', async () => {
     const advice = await advise('{}', 'undated', { time: null }, { time: null }, { time: 'soon' });
-    expect(advice).toMatch(/void 2 of them with: .*\n {2}void the other 1 by a list of their ids/);
+    expect(advice).toMatch(
+      /void 2 of them with: .*\n.* matches 2 events.*\n {2}void the other 1 by a list of their ids/,
+    );
   });
 
   test('is not printed if it would also take an event that is not listed', async () => {
     const advice = await advise('{}', 'missing.price', { price: null }, { price: [1, null] });
     expect(advice).toMatch(/^1 event\n.*\n {2}void them by a list of their ids.*\n$/);
+  });
+
+  test.each([
+    ['is printed for a table that was erased and loaded again', 1, /^1 event\n.*\n {2}void them with/],
+    ['is ruled out by deleted ops', 0, /were deleted.*\n1 event\n.*takes no void.*\n$/],
+  ])('%s', async (_, erased_through, expected) => {
+    await advise('{}', 'missing.price', {}, { price: null });
+    site.relay['events/head'] = { head: 2, floor: 1, erased_through };
+    expect((await site.run(`${JANUARY} --events missing.price`)).stderr).toMatch(expected);
+  });
+
+  test('is not printed for one partition, because it would take unlisted events of the others', async () => {
+    await advise('{}', 'missing.price', { price: null });
+    for (const route of ['head', 'ops']) site.relay[`1of2/${route}`] = site.relay[`events/${route}`]!;
+    const { stderr } = await site.run('query 0.events~1of2 usage --events missing.price');
+    expect(stderr).toMatch(/^1 event\n.*by the table's name.*\n$/);
   });
 
   test('is not printed if its list would be too long', async () => {

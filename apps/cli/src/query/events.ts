@@ -9,7 +9,15 @@ import { Total } from '@tidemark/fold/total';
 import { parseRecord, readArrivalMs, Voids } from '@tidemark/fold/voids';
 import { counted } from '@tidemark/kernel/counted';
 import { mistypedInRecord, parseFieldPath, recordMeets, type Where } from '@tidemark/views';
-import { findIn, type JsonValue, type QueryParameters, type QueryScope, writeJson, isEventOf } from '@tidemark/wire';
+import {
+  findIn,
+  type JsonValue,
+  type QueryParameters,
+  type QueryScope,
+  writeJson,
+  isEventOf,
+  parsePartitionName,
+} from '@tidemark/wire';
 import type { Api } from '../kit/api.ts';
 import type { Call } from '../kit/command.ts';
 import { complain, EXIT, flush, Problem, sayAll, usage, withProgress } from '../kit/terminal.ts';
@@ -20,6 +28,9 @@ import { isEventSelector } from './verdict.ts';
 import { type FlawedEvents, VoidAdvice } from './void-advice.ts';
 
 type Time = Pick<NonNullable<QueryScope['period']>, 'field' | 'zone'>;
+
+const ONE_PARTITION = "to replace them, list them by the table's name, because a void applies to all its partitions";
+const OPS_DELETED = 'a table with deleted ops takes no void: see "Replace flawed events" in docs/corrections.md';
 
 export async function printEvents(
   { values }: Call,
@@ -36,11 +47,11 @@ export async function printEvents(
   const selection = new Selection(selector, query, result, body.scope?.period ?? (await fetchTime(source)));
   const voids = await fetchVoids(source);
   const { tenant, table = '' } = topicOf(source.stream) ?? {};
-  let advice = selector === 'all' || selector === 'mistyped' ? null : new VoidAdvice(selection.describe());
+  const advice = selector === 'all' || selector === 'mistyped' ? null : new VoidAdvice(selection.describe());
+  let obstacle = parsePartitionName(source.stream) === null ? null : ONE_PARTITION;
   const onDeleted = (stream: string, floor: bigint): void => {
     warnOfDeleted(stream, floor);
-    // A table with deleted ops takes no void.
-    advice = null;
+    obstacle = OPS_DELETED;
   };
   let count = 0;
   const isComplete = await withProgress(async (report) => {
@@ -60,9 +71,11 @@ export async function printEvents(
     return true;
   });
   complain(counted(count, 'event'));
+  if (advice === null || count === 0 || !isComplete) return;
+  if (obstacle !== null) return complain(obstacle);
   const connection = ['context', 'fold', 'relay', 'token-file'].map((name) => [name, values[name]]);
   const target = { tenant: tenant === '0' ? undefined : tenant, ...Object.fromEntries(connection) };
-  if (isComplete) advice?.describe(table, target).forEach(complain);
+  advice.describe(table, target).forEach(complain);
 }
 
 /** A response names the total's time field only if its range has a start. A total without periods refuses one. */

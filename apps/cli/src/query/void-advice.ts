@@ -2,6 +2,7 @@
 // on the whole log before it is suggested.
 import type { GroupKey } from '@tidemark/fold/plan';
 import { asFault } from '@tidemark/kernel';
+import { counted } from '@tidemark/kernel/counted';
 import { parseWhere, recordMeets, retyped, type Where } from '@tidemark/views';
 import { type JsonValue, writeJson } from '@tidemark/wire';
 import { shellCommand } from '../kit/shell.ts';
@@ -50,7 +51,6 @@ export class VoidAdvice {
 
   /** `target` has the options that name the tenant and the services. */
   describe(table: string, target: Readonly<Record<string, string | undefined>>): string[] {
-    if (this.#listed === 0) return [];
     const steps = 'to replace them, save this list, void them, and import them corrected and with new ids';
     if (this.#filter === null || this.#selected === 0 || this.#selectsOthers) return [steps, `  void them ${BY_IDS}`];
     const command = shellCommand(['table', 'void', table], {
@@ -61,9 +61,11 @@ export class VoidAdvice {
       reason: this.#reason,
       ...target,
     });
+    // The void also takes a flawed event of its range that was still queued, which nobody would then replace.
+    const check = `  confirm that only if it matches ${counted(this.#selected, 'event')}, and otherwise list them again`;
     const rest = this.#listed - this.#selected;
-    if (rest === 0) return [steps, `  void them with: ${command}`];
-    return [steps, `  void ${this.#selected} of them with: ${command}`, `  void the other ${rest} ${BY_IDS}`];
+    if (rest === 0) return [steps, `  void them with: ${command}`, check];
+    return [steps, `  void ${this.#selected} of them with: ${command}`, check, `  void the other ${rest} ${BY_IDS}`];
   }
 }
 
