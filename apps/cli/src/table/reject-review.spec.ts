@@ -92,3 +92,11 @@ test('a record that was refused for another reason is never taken for a retry', 
   const rejects = [{}, { id: undefined }, { id: undefined }].map((fields) => rejectWith(fields, 'refused'));
   expect(kindsOf(reviewAll(rejects))).toEqual(['refused', 'no_id', 'no_id']);
 });
+
+test("a confined caller's retry is not called other usage for lacking the customer that its grant adds", () => {
+  const rejects = [LATER, OTHER].map((change) => ({
+    ...rejectWith({ ...change, customer: undefined }),
+    caller: 'acme',
+  }));
+  expect(kindsOf(reviewAll(rejects))).toEqual(['incomplete', 'other']);
+});

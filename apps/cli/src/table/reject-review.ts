@@ -15,6 +15,8 @@ export type RejectVerdict =
   | { readonly kind: 'imported'; readonly id: string }
   /** The log lacks the record that has taken the id. */
   | { readonly kind: 'unknown'; readonly id: string }
+  /** It differs from the usage of a stored record only by lacking fields, which its caller's grant may add. */
+  | { readonly kind: 'incomplete'; readonly id: string; readonly fields: readonly string[] }
   /**
    * A `retry` has the usage of a stored record, a `repeat` that of an earlier reject, and `other` neither. `fields` are
    * the top-level fields in which the two records differ.
@@ -82,9 +84,9 @@ export class RejectReview {
     if (original !== undefined) return { kind: 'retry', id, fields: findDifferences(record, original) };
     if (earlier !== undefined) return { kind: 'repeat', id, fields: findDifferences(record, earlier) };
     const [owner] = stored.values();
-    return owner === undefined
-      ? { kind: 'unknown', id }
-      : { kind: 'other', id, fields: findDifferences(record, owner) };
+    if (owner === undefined) return { kind: 'unknown', id };
+    const mayBeRetry = reject.caller !== undefined && stored.has(this.#usageOf(record, owner));
+    return { kind: mayBeRetry ? 'incomplete' : 'other', id, fields: findDifferences(record, owner) };
   }
 
   #readReused({ error, text }: Reject): ReturnType<typeof readAsStored> {
@@ -97,9 +99,11 @@ export class RejectReview {
     return uses;
   }
 
-  #usageOf(record: JsonObject): bigint {
+  /** A field that the record lacks is taken from `fallback`. */
+  #usageOf(record: JsonObject, fallback: JsonObject = record): bigint {
     const values = this.#usageFields.map((field) => {
-      const found = findIn(record, field);
+      const own = findIn(record, field);
+      const found = own.kind === 'absent' ? findIn(fallback, field) : own;
       if (found.kind !== 'value') return null;
       // 5 and "5.00" add the same to a total.
       const amount = this.#amountFields.has(field) ? amountOf(found.value) : null;

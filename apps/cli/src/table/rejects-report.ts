@@ -19,6 +19,9 @@ const REASONS: Record<RejectOutcome['kind'], string> = {
   refused: 'that the table has refused: correct each before the import',
   no_id: 'without an id, so retries cannot be recognised: delete any retry before the import',
   unknown: 'whose stored record is not in the log, so the difference is unknown: delete any retry before the import',
+  incomplete:
+    "with the id and the usage of a stored record, except for fields that the caller's grant may add: " +
+    "delete each before the import if that record is this caller's",
   unchecked: 'with a new id, under which a retry would be billed twice: --skip-retries leaves retries out',
 };
 
