@@ -64,6 +64,8 @@ export interface ParkedBatch {
   readonly atMs: number;
   /** An operator has asked for it to be sent once more. */
   readonly wantsRetry: boolean;
+  /** Only for a resend: why its last attempt made no request. */
+  readonly unsent?: string | undefined;
 }
 
 export interface DeliveryFailure {

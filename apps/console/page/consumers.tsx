@@ -142,7 +142,10 @@ const PARKED_COLUMNS: Column<Parked>[] = [
     'Ops',
     ({ of, after, last }) => <Link to={path`#/streams/${of.stream}/ops/${last}`} text={`${after + 1n} to ${last}`} />,
   ],
-  ['Status', ({ status, retry }) => `${describeStatus(status)}${retry ? ', a retry is waiting' : ''}`, 'short'],
+  [
+    'Status',
+    ({ status, unsent, retry }) => `${unsent ?? describeStatus(status)}${retry ? ', a retry is waiting' : ''}`,
+  ],
   ['Parked at', ({ at }) => <Time of={at} />],
   ['Actions', (batch) => <BatchButtons batch={batch} />, 'actions'],
 ];

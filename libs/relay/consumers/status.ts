@@ -32,9 +32,11 @@ export function statusOf(
     holder: lease !== null && untilMs > nowMs ? { worker: lease.worker, until: timeOf(untilMs) } : null,
     failure: failure && { at: timeOf(failure.atMs), reason: failure.reason, attempts: failure.attempts },
     ...(webhook?.filter?.missing && { missing_field: webhook.filter.missing }),
-    parked: unerasedBatches(consumer, facts.erasedThrough).map(({ after, last, id, status, atMs, wantsRetry }) => {
-      return { after, last, id, status, at: timeOf(atMs), retry: wantsRetry };
-    }),
+    parked: unerasedBatches(consumer, facts.erasedThrough).map(
+      ({ after, last, id, status, atMs, wantsRetry, unsent }) => {
+        return { after, last, id, status, at: timeOf(atMs), retry: wantsRetry, ...(unsent && { unsent }) };
+      },
+    ),
   };
 }
 

@@ -896,6 +896,10 @@ describe('a resend', () => {
     await site.pass(10);
     const failure = { reason: expect.stringContaining(`"${field}" leaves this op out`) };
     expect([site.sent(), await site.row()]).toMatchObject([[], { parked: [{ last: 1n }], failure }]);
+    await site.events({ n: 2 });
+    await site.pass(10);
+    const parked = [{ unsent: failure.reason }];
+    expect([site.sent(), await site.row()]).toMatchObject([[[3]], { parked, failure: null }]);
     await quiet(relay.configure([CRM]));
     await site.rules.retryParked(CRM, 1n);
     await site.pass(10);

@@ -83,7 +83,16 @@ export interface ConsumerStatus extends Split {
 }
 
 /** The ops above `after`, up to `last`. The routes name the batch by `last`. */
-export type ParkedBatch = { after: bigint; last: bigint; id: string; status: number; at: string; retry: boolean };
+export type ParkedBatch = {
+  after: bigint;
+  last: bigint;
+  id: string;
+  status: number;
+  at: string;
+  retry: boolean;
+  /** Only for a resend: why its last attempt made no request. */
+  unsent?: string;
+};
 export type Committed = { cursor: bigint };
 export type Claimed = Committed & { lease: string };
 export type Resumed = { resumed: boolean };

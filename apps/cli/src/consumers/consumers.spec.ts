@@ -85,6 +85,11 @@ test('a move of a split table to 0 moves its partitions, unless it has --old-str
   expect((await consumers('move a/b crm 0 --old-stream', ...responses)).asked).toHaveLength(1);
 });
 
+test('show says why a resend was not sent', async () => {
+  const { stdout } = await consumers('show s crm', json(CRM.replace('"retry":true', '"unsent":"a filter"')));
+  expect(stdout).toContain('the ops after 1 were not sent (a filter) at P');
+});
+
 describe('remove', () => {
   const DELETION = 'DELETE /v1/streams/s/consumers/crm';
   const forSecs = (secs: number, row: string): HttpResponse[] => Array(2 * secs).fill(json(row));

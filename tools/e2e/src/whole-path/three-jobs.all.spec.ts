@@ -3,7 +3,7 @@ import { until } from '@tidemark/kernel/testing';
 import { liveList } from '@tidemark/libs-client/plain';
 import Stripe from 'stripe';
 import { STORES } from '../model/model.ts';
-import { Deployment } from '../testing/deployment.ts';
+import { Deployment, untilPasses } from '../testing/deployment.ts';
 import { SECRET } from '../testing/receiver.ts';
 import { root } from '../testing/root.ts';
 import { type Servers, startServers } from '../testing/servers.ts';
@@ -47,7 +47,7 @@ describe.each(STORES)('on %s', (store) => {
     expect(invoice).toContain('"count":2,"sum":{"price":10.1}');
   });
 
-  test('a handler gets a repeated delivery of Stripe once', async () => {
+  test('a handler gets a repeated delivery of Stripe once, and again after a resend', async () => {
     for (const id of ['evt_1', 'evt_1', 'evt_2']) {
       const body = { id, type: 'invoice.paid' };
       const signature = Stripe.webhooks.generateTestHeaderString({ payload: JSON.stringify(body), secret: SECRET });
@@ -60,6 +60,14 @@ describe.each(STORES)('on %s', (store) => {
         .match(/(?<="target_id":")evt_\d/g) ?? [];
     await until(() => new Set(received()).size === 2);
     expect([received().sort(), site.receiver.problems]).toEqual([['evt_1', 'evt_2'], []]);
+
+    const route = '/v1/streams/0.payments/consumers/shop';
+    await untilPasses(async () => expect(await site.get('relay', route)).toMatchObject({ lag: 0 }));
+    const { cursor } = await site.get<{ cursor: number }>('relay', route);
+    const delivered = received();
+    await site.post('relay', `${route}/resend/${cursor}`, { body: {} });
+    await untilPasses(async () => expect(await site.get('relay', route)).toMatchObject({ cursor, parked: [] }));
+    expect([received(), site.receiver.problems]).toEqual([[...delivered, delivered.at(-1)], []]);
   });
 
   test('an edit that was made offline reaches another device', async () => {
