@@ -94,7 +94,7 @@ describe('the void that --events suggests', () => {
   test('leaves an unreadable time to a list of ids', async () => {
     const advice = await advise('{}', 'undated', { time: null }, { time: null }, { time: 'soon' });
     expect(advice).toMatch(
-      /void 2 of them with: .*\n.* matches 2 events.*\n {2}void the other 1 by a list of their ids/,
+      /void 2 of them with: .*\n.* newly voids 2 events.*\n {2}void the other 1 by a list of their ids/,
     );
   });
 

@@ -62,7 +62,7 @@ export class VoidAdvice {
       ...target,
     });
     // The void also takes a flawed event of its range that was still queued, which nobody would then replace.
-    const check = `  confirm that only if it matches ${counted(this.#selected, 'event')}, and otherwise list them again`;
+    const check = `  confirm that only if it newly voids ${counted(this.#selected, 'event')}; otherwise list them again`;
     const rest = this.#listed - this.#selected;
     if (rest === 0) return [steps, `  void them with: ${command}`, check];
     return [steps, `  void ${this.#selected} of them with: ${command}`, check, `  void the other ${rest} ${BY_IDS}`];
