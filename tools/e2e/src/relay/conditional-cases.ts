@@ -61,8 +61,7 @@ async function increment(relay: RelayClient, stream: string, site: number): Prom
 type Book = (relay: RelayClient, stream: string, id: string, cents: bigint) => Promise<string>;
 
 function bookOfTheGuide(): Book {
-  const guide = readFileSync(path.join(root, 'docs/protocol/relay.md'), 'utf8');
-  const [, code] = /## An account that cannot be overdrawn\n[^]*?```js\n([^]*?)```/.exec(guide) ?? [];
+  const code = readFileSync(path.join(root, 'docs/examples/account.mjs'), 'utf8').replace(/^export /m, '');
   // oxlint-disable-next-line typescript/no-implied-eval
   return new Function(`${code}; return book;`)() as Book;
 }
