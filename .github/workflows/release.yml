@@ -1,6 +1,7 @@
 # The checks beyond the gate, one job for each step: on a tag the release list, and otherwise all of them. Then the
 # files of a release become artifacts of the run. Nothing is published.
-# docs/internals/releasing.md says what the steps check.
+# A tag must be `v` and the version. Here a step that skips tests passes, and the sample data is always missing.
+# docs/internals/testing.md says when each step is needed.
 name: Release
 
 on:

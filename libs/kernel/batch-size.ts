@@ -7,6 +7,9 @@ const QUIET_MS = 60_000;
  * How many ops of a backlog may be written together. Ops with random keys each change a page of an index, so they cost
  * far less in large transactions. But whoever writes a few ops meanwhile has to wait for such a transaction. So batches
  * are large only while no other stream has small writes.
+ *
+ * Batches do not grow on DynamoDB, or in a rebuild. With retention or an archive, appends grow only in a log with
+ * packs, because other cuts would fall behind.
  */
 export class BatchSize {
   readonly small: number;

@@ -272,6 +272,7 @@ export function readRecord({ eventName, dynamodb = {} }: _Record): ReadRecord {
   if (seq < 0n) return { kind: 'claim', change: null };
   if (seq > 0n) return { kind: 'op', change: { stream, head: seq } };
   // A stream of keys alone, or of old images, does not show the counter; the records of its ops are enough.
+  // Only the sweep then finds unused seqs at the end of the stream.
   if (NewImage === undefined || isRelayNote(stream, NewImage)) return { kind: 'counter', change: null };
   const head = parseInt64(NewImage['next_seq']?.N ?? '');
   if (head === null || head < 0n) return { kind: 'unknown', change: null };

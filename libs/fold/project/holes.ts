@@ -61,7 +61,8 @@ interface Unsaved {
  *
  *     read some holes, and above everything known ─▶ fold what is there ─▶ save the mark ─▶ close holes that stay empty
  *
- * The mark is saved before any hole is closed, so a failure there delays no op.
+ * The mark is saved before any hole is closed, so a failure there delays no op. When a hole closes, the worker takes no
+ * new changes until the totals have read all ops above it.
  */
 export class HoleProjector {
   readonly #options: ProjectionStepOptions;
@@ -97,7 +98,8 @@ export class HoleProjector {
 
   /**
    * Reads skipped seqs again. An op found there is folded at once and counted as `late`: until then the mark had
-   * promised readers too much, so an operator must learn of it (FLD-2).
+   * promised readers too much, so an operator must learn of it (FLD-2). If the op arrives just as a rebuild switches
+   * epochs, the new epoch can lack it for a moment.
    */
   async foldLate(stream: string, mark: StoredMark, ranges: readonly SeqRange[]): Promise<FoldStep> {
     const unsaved: Unsaved = { state: mark.watermark, uncovered: [], late: [], onSaved: [] };

@@ -2,7 +2,10 @@ import type { Sleeper } from '@tidemark/kernel';
 
 /** How long a round waits for one turn, or for one part of a background task. */
 const SLOW_MS = 250;
-/** Each holds a page in memory, and perhaps a connection. */
+/**
+ * Each slow task holds a page in memory, and perhaps a connection. Beyond this number, or if they use the whole pool,
+ * the other streams wait too. A slow rebuild always delays other rebuilds.
+ */
 const SLOW_MAX = 4;
 
 /** Lets slow work run on beyond its round, so that a stream that waits, as for a lock, does not delay the others. */

@@ -1,4 +1,6 @@
 # Base images for an engine that reaches no registry. base-images.ts puts beside this file what it copies.
+# The stand-in for DynamoDB is dynoxide, with one shard and no conflicts, throttling or reordering. Postgres (15, not
+# 16) and NATS are Debian's builds.
 FROM scratch AS debian
 ADD rootfs.tar /
 CMD ["bash"]

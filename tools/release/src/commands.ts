@@ -44,7 +44,7 @@ Exit code: 0 the steps have passed, 1 one has not, 2 the version must be committ
 const TEST_HELP = `npm run test:release [-- NAME... options]     runs parts or steps by name
 
 ${Object.entries(PARTS)
-  .map(([name, { about }]) => `  ${name.padEnd(16)}${about}`)
+  .map(([name, { about }]) => `  ${name.padEnd(18)}${about}`)
   .join('\n')}
 
 Without a name it runs the parts from ${SUITES['test:release'][0]} on, except figures and packages.

@@ -2,6 +2,8 @@
 // continues on a copy of that file, which lacks everything that was only in the page cache. The totals must then equal
 // the acknowledged events, both with an archiving rule and just after a rule has deleted ops. A control replaces
 // `fsync` with a function that does nothing, and must lose events.
+//
+// The test needs root and a C compiler. It does not cover a disk that tears or reorders writes.
 import { spawnSync } from 'node:child_process';
 import path from 'node:path';
 import { until } from '@tidemark/kernel/testing';

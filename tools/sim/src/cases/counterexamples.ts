@@ -125,6 +125,19 @@ const witness: Parts = { about: 'a snapshot that holds the op above the hole', s
 
 /**
  * The shortest ways in which rules that look sound break, found by model checking; each as a case of this simulator.
+ * Here T{1,2} is a transaction that writes ops 1 and 2, and "shows" means that a Query returns an item.
+ *
+ *     C1, C2  T{1,2} shows 2; an older snapshot has counter 0; 1 is skipped
+ *     C3      T{1,2} shows 2; 1 is skipped
+ *     C4, C5  T{1,2} shows the counter and 2; 1 seems burned
+ *     C6      the page passes 1; T{1} and T{2} show; the page reaches 2
+ *     C7      no counter, op 2; a reader passes 1; T{1} commits
+ *     C8      the counter is lost; the next op takes seq 1
+ *     C9      T{1} shows the counter before 1
+ *     C10     T{1,2} shows the counter and 2; T{3} completes; 1 is absent
+ *     C11     as C10: 3 is acknowledged, but the page must end before 1
+ *     C12     T{1,2} shows the claim before 1
+ *     C13     no counter, op 2; the round at 3 is lost; the next takes 1
  */
 export const counterexamples: readonly Counterexample[] = [
   counterexample(
