@@ -141,6 +141,7 @@ clusterTest(
   120_000,
 );
 
+// Run this with DEBIAN_SUITE=trixie to check a server before 2.12.
 clusterTest(
   'BRK-2: a key that a full queue refused is stored once there is room; before 2.12 it is unavailable',
   async (cluster) => {

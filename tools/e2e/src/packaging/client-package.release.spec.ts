@@ -103,7 +103,7 @@ test('a script that records and ends sends its event, in both module formats on 
 });
 
 test('the example in Python numbers its ops so that none is lost', async () => {
-  const [, code = ''] = /```python\n([^]*?)```/.exec(read(path.join(root, 'docs/protocol/relay.md'))) ?? [];
+  const code = read(path.join(root, 'docs/examples/write_ops.py'));
   const python = await onPath('python3', process.env);
   if (python === undefined) return skipped('the example in Python', 'there is no python3 on PATH');
   const relay = await RelayProcess.start({ RELAY_SQLITE_FILE: path.join(application.folder, 'python.sqlite') });
