@@ -25,8 +25,9 @@ spec:
             - name: invoice
               # Put your registry in front, if the chart has image.registry.
               image: tidemark-relay:0.11.0-dev
-              command: [tidemark, invoice, jobs, usage, 's3://billing/day-17', --by=customer, --month=last, --json]
+              command: [tidemark, invoice, jobs, usage, 's3://billing/day-17-invoices', --by=customer, --json]
               args:
+                - --month=last
                 - --day=17
                 - '--where={"cycle":17}'
                 - --relay=http://tidemark-relay:8787
