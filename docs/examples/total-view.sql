@@ -6,6 +6,9 @@
 -- * The checks of `definition`. They keep the view empty while a new total is computed, while only some partitions
 --   have switched to a changed total, and after a removal. Without them, it could show a part of a total.
 --
+-- Take the date of a day or month from its name, as in left(body ->> 'time', 10)::date, and group by that date. A cast
+-- to timestamptz can give the day before after the zone's rules have changed.
+--
 -- The view fails if a group's name or a filter contains U+0000, which jsonb refuses.
 CREATE OR REPLACE VIEW rides_per_customer AS
 WITH marks AS (

@@ -36,6 +36,7 @@ const ZERO: Decimal = { units: 0n, scale: 0 };
  */
 export function findColumns({ rows: [row], body }: UsageResult): string[] {
   const columns = row === undefined ? (body.columns ?? []) : listColumns(row);
+  // A grouped field keeps its name, so the invoice's own column becomes `_period` or `_adjustment`.
   const freeName = (name: string): string => (columns.includes(name) ? freeName(`_${name}`) : name);
   return [...OWN_COLUMNS.map(freeName), ...columns];
 }

@@ -38,7 +38,14 @@ export interface QueryResponse<Exact> {
   readonly definition?: string;
 }
 
-/** Why a result may be incomplete. docs/invoices.md explains each, and what its count means. */
+/**
+ * Why a result may be incomplete. docs/invoices.md has the fix of each. A count is a number of events or records, with
+ * these exceptions:
+ *
+ * - `missing` counts amounts, `ties` figures, `definition` mistakes, and `queue-losses` and `restores` incidents.
+ * - `spellings` counts pairs of spellings, plus the events that the filter left out.
+ * - `skipped-ops` and `lost-ops` count seqs. `deleted-ops` is the highest deleted seq, and `old-format` is 1.
+ */
 export const WARNING_CAUSES = [
   'rejects',
   'deleted-rejects',

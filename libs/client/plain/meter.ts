@@ -106,6 +106,9 @@ export class Meter {
   /**
    * Takes an object or its JSON text, and adds an id and a time unless it has them. If this throws, nothing was
    * recorded: the event cannot be sent (TypeError or RangeError), or the meter is `full` or `closed` (MeterError).
+   *
+   * The event is copied as by `JSON.stringify`, and half a surrogate pair becomes U+FFFD. It cannot be sent if it has
+   * more than 1,000,000 bytes, or a value that JSON cannot hold, such as `NaN` or a `Map`.
    */
   record(event: object | string): void {
     if (this.#closing !== null || this.#ended.signal.aborted)

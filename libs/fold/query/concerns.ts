@@ -44,7 +44,12 @@ export class Concerns {
     return arrivedMs < this.sinceMs || mayBeLater || this.#filter.length > 0 || this.#totalWhere.length > 0;
   }
 
-  /** `arrivedMs` is NaN and `text` null if they are unknown. */
+  /**
+   * A record that is dated after the range is left to a later one, unless its time is too far ahead of its arrival to
+   * be trusted. One that arrived before the range concerns it only if it is dated within it.
+   *
+   * `arrivedMs` is NaN and `text` null if they are unknown.
+   */
   includes(arrivedMs: number, text: string | null): boolean {
     if (!this.needsRecord(arrivedMs)) return !this.#isOutsideArrivals(arrivedMs);
     const record = parseRecord(text);

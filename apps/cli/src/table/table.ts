@@ -150,6 +150,7 @@ export const table: CommandGroup = {
       notes: [
         "It waits until the end of the range is a minute old, reads the whole log, and changes the table's file.",
         'It needs the permissions read and observe, and is refused once retention has deleted ops of the table.',
+        'With --json, deployed says whether the fold-workers have the file; it is null without observe on all streams.',
         'Examples:',
         `  tidemark table void calls --where '{"model":"large"}' --arrived-from 2026-03-04 --reason 'counted twice'`,
         '  tidemark table void calls --list',

@@ -244,7 +244,6 @@ const OF_DEFINITIONS: readonly Repair[] = [
     title: 'a closed period that overlaps the next one',
     cause: 'changed',
     message: /to bill them once, leave out --close-before/,
-    manual: ['invoices.md', 'Leave out `--close-before` on this invoice'],
     early: [{ ...EXTRA, time: '2025-01-31T23:30:00Z' }],
     damage(site) {
       const by = ['customer', { field: 'time', every: 'day', zone: 'Europe/Berlin' }];
@@ -258,7 +257,6 @@ const OF_DEFINITIONS: readonly Repair[] = [
     title: 'a filter that drops a customer',
     cause: 'changed',
     message: /bill that usage in a folder of its own/,
-    manual: ['invoices.md', 'bill those events in a folder of their own and accept the cause'],
     damage: (site) => site.send({ ...EXTRA, customer: 'globex' }),
     failingOptions: ['--where={"customer":"acme"}'],
     follow: (site) => site.bill(2, ['--where={"customer":"globex"}', '--first'], 'globex'),

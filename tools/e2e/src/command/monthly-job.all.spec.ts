@@ -8,15 +8,21 @@ import { newSite, type Site } from '../testing/launcher.ts';
 import { root } from '../testing/root.ts';
 import { buildServices, ServiceProcess } from '../testing/service-process.ts';
 
-const GUIDE = ['docs/corrections.md', 'docs/billing.md']
-  .map((page) => readFileSync(path.join(root, page), 'utf8').replaceAll('\\\n', ''))
-  .join('');
+const GUIDE = readFileSync(path.join(root, 'docs/billing.md'), 'utf8').replaceAll('\\\n', '');
 const SCRIPT = readFileSync(path.join(root, 'tools/e2e/src/command/released-bill.sh'), 'utf8');
 const BY_DAY = '--first-by customer --every day --time time --zone Europe/Berlin --sum price --latest seats';
 const SCRIPT_TABLES = [
   `tidemark table add calls --from "${root}/docs/examples/calls.csv"`,
   `tidemark table total calls usage ${BY_DAY} --by user --arrival day`,
   `tidemark table total calls late --first-arrival day ${BY_DAY}`,
+];
+const ACTIVITY_TOTAL =
+  'tidemark table total calls activity --first-by customer --every day --time time --by user --sum price';
+const DASHBOARD_QUERIES = [
+  'tidemark query calls usage --from 2026-04-01 --to 2026-05-01 --by customer',
+  'tidemark query calls activity --from 2026-04-01 --to 2026-04-17 --by customer --distinct user --order=-sum.price',
+  'tidemark query calls activity --from 2026-05-01 --to 2026-06-01 --by customer',
+  'tidemark query calls activity --from 2026-03-01 --window month --by customer',
 ];
 const COMMAND = `"${process.execPath}" "${root}/tools/launcher/tidemark.mjs" "$@"`;
 const DAY_MS = 86_400_000;
@@ -70,9 +76,9 @@ async function addHistory(fromDaysAgo: number, toDaysAgo: number): Promise<void>
   while (ops.length > 0) await post(`${site.urls.relay}/streams/0.calls/ops`, { ops: ops.splice(0, 1000) });
 }
 
-/** For each query of the page and of the script. */
+/** For each query of the page, of a dashboard and of the script. */
 async function countGroupsRead(): Promise<number[]> {
-  const lines = [...GUIDE.match(/^tidemark query [^|>\n]*/gm)!, 'bash old-bill.sh 2026-05'];
+  const lines = [...GUIDE.match(/^tidemark query [^|>\n]*/gm)!, ...DASHBOARD_QUERIES, 'bash old-bill.sh 2026-05'];
   const { stderr } = await bash(lines.join('\n'), 'echo "$*" >&2');
   const names = ['from', 'to', 'arrived-from', 'arrived-to', 'window', 'by', 'distinct', 'where', 'order', 'limit'];
   const options = Object.fromEntries(names.map((name) => [name, { type: 'string' as const }]));
@@ -107,11 +113,7 @@ beforeAll(async () => {
     path.join(site.folder, 'old-bill.sh'),
     SCRIPT.replace('first=2026', 'first=2024').replace(/^mv .*/m, ''),
   );
-  const tables = [
-    ...SCRIPT_TABLES,
-    ...GUIDE.match(/^tidemark table total calls activity.*/gm)!,
-    ...GUIDE.match(/^tidemark table \w+ jobs.*/gm)!,
-  ];
+  const tables = [...SCRIPT_TABLES, ACTIVITY_TOTAL, ...GUIDE.match(/^tidemark table \w+ jobs.*/gm)!];
   expect(await bash(tables.join('\n'))).toMatchObject({ code: 0 });
   const file = path.join(site.folder, 'tables/0/tables/calls.json');
   writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), sender: { format: 'json' } }));
