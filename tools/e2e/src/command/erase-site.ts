@@ -1,6 +1,6 @@
 import { Fixture } from '../testing/fixture.ts';
 import { ask, post } from '../testing/http.ts';
-import { type Ended, Launcher, TIDEMARK } from '../testing/launcher.ts';
+import { BUILT_TIDEMARK, type Ended, Launcher, TIDEMARK } from '../testing/launcher.ts';
 import { readViews } from '../testing/whole-path.ts';
 
 const RIDES = { id_field: 'ride_no', require_id: true, sender: { format: 'json' } };
@@ -17,7 +17,7 @@ export class EraseSite extends Fixture {
     await site.useFixedPorts({ ...settings, TIDEMARK_TABLES_DIR: site.path('tables') });
     site.saveTable('rides', { ...RIDES, totals: PER_CUSTOMER });
     site.saveTable('stock', { entity: 'ware' });
-    site.#launcher = site.begin('start --json');
+    site.#launcher = new Launcher(site, ['start', '--json'], { ...TIDEMARK, cwd: site.folder });
     await site.#launcher.says(/.*\n/);
     return site;
   }
@@ -29,7 +29,7 @@ export class EraseSite extends Fixture {
 
   /** `line` is split at spaces. */
   begin(line: string, stdin = '', nodeFlags: readonly string[] = []): Launcher {
-    const [node, ...script] = TIDEMARK.command;
+    const [node, ...script] = BUILT_TIDEMARK.command;
     const program = { command: [node, ...nodeFlags, ...script] as const, cwd: this.folder, stdin };
     return new Launcher(this, line.split(' '), program);
   }

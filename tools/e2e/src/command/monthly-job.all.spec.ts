@@ -24,7 +24,7 @@ const DASHBOARD_QUERIES = [
   'tidemark query calls activity --from 2026-05-01 --to 2026-06-01 --by customer',
   'tidemark query calls activity --from 2026-03-01 --window month --by customer',
 ];
-const COMMAND = `"${process.execPath}" "${root}/tools/launcher/tidemark.mjs" "$@"`;
+const COMMAND = `"${process.execPath}" "${root}/tools/e2e/src/testing/built-command.mjs" "$@"`;
 const DAY_MS = 86_400_000;
 /** It lacks the id that the table requires. */
 const REJECT = { time: '2026-04-05', customer: 'acme', price: 1.5 };

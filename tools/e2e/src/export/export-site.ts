@@ -4,7 +4,7 @@ import path from 'node:path';
 import { withoutProgress } from '../testing/deployment.ts';
 import { onDemand } from '../testing/application.ts';
 import { Fixture } from '../testing/fixture.ts';
-import { type Ended, Launcher, type ServiceName, TIDEMARK } from '../testing/launcher.ts';
+import { BUILT_TIDEMARK, type Ended, Launcher, type ServiceName } from '../testing/launcher.ts';
 import { buildServices } from '../testing/service-process.ts';
 
 /** Returns the environment in which `tidemark sql` finds DuckDB where its own advice would install it. */
@@ -44,7 +44,7 @@ export class ExportSite extends Fixture {
 
   /** `line` is split at spaces, and `more` is not. */
   begin(line: string, ...more: string[]): Launcher {
-    return new Launcher(this, [...line.split(' '), ...more], { ...TIDEMARK, cwd: this.folder });
+    return new Launcher(this, [...line.split(' '), ...more], { ...BUILT_TIDEMARK, cwd: this.folder });
   }
 
   async ok(line: string, ...more: string[]): Promise<Ended> {
