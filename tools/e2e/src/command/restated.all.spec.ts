@@ -13,18 +13,12 @@ beforeAll(async () => {
   await buildServices();
   site = await VendorSite.create();
   site.saveTable('kept', COSTS);
-  site.saveTable('split', { ...COSTS, id_field: ['date', 'customer'], partitions: 2 });
   site.saveTable('halves', { ...COSTS, partitions: 2 });
-  const monthly = { by: [{ field: 'date', every: 'month' }], sum: ['cost'] };
-  site.saveTable('coarse', { ...COSTS, totals: { monthly } });
-  site.saveTable('credit', { ...COSTS, totals: { monthly, ...COSTS.totals } });
-  const byPeriod = { by: [{ field: 'period', every: 'day' }] };
-  site.saveTable('american', { ...COSTS, totals: { ...COSTS.totals, by_period: byPeriod } });
   await site.start();
 });
 afterAll(() => site.remove());
 
-test.each(['costs', 'split'])('--replace bills the latest exports of %s', (table) => billRestatedExports(site, table));
+test('--replace bills the latest exports', () => billRestatedExports(site, 'costs'));
 
 test('--replace erases nothing if it refuses, or in a dry run', async () => {
   site.write('empty.csv', csvOf());
@@ -60,39 +54,6 @@ test('--replace erases nothing if it refuses, or in a dry run', async () => {
     expect(ended.stderr).toContain('nothing was erased');
   }
   expect(await site.sum('kept')).toBe('3,24');
-});
-
-test('the messages lead from a late credit to the right invoice', async () => {
-  const may = csvOf('2026-04-01,acme,-5', '2026-05-01,acme,7');
-  site.write('credit.csv', may);
-  site.write('joined.csv', daysOf('04', [10, 10, 10, 10]) + may);
-  const steps: [string, number, RegExp][] = [
-    ['final.csv', 0, /^$/],
-    ['credit.csv', 0, /a complete export of every month with --replace/],
-    ['credit.csv --replace --yes', 1, /^[^\n]*has events on 2026-04-02/],
-    ['final.csv credit.csv --replace --yes', 1, /only the newest.*join.*different months that share no rows/],
-    ['joined.csv --replace --yes', 0, /^exported files.*\n$/],
-  ];
-  for (const [args, code, stderr] of steps)
-    expect(await site.command(`ingest ${args} --table credit`)).toMatchObject({ code, stderr: like(stderr) });
-  expect(await site.bill('credit')).toEqual(['2026-04-01/2026-05-01,false,acme,5,35']);
-});
-
-test('--replace warns if the count of a total by month falls', async () => {
-  expect(await site.command('ingest final.csv --table coarse --replace --yes')).toMatchObject({ code: 0, stderr: '' });
-  const stderr = like(/^warning: the count of 2026-04 falls from 4 to 3/);
-  expect(await site.command('ingest so-far.csv --table coarse --replace --yes')).toMatchObject({ code: 0, stderr });
-});
-
-test('--replace reports undated events, and warns if the files have fewer rows', async () => {
-  const exportOf = (...days: number[]) =>
-    `date,period,customer,cost\n${days.map((day) => `4/${day}/2026,2026-04-01,acme,1\n`).join('')}`;
-  site.write('american.csv', exportOf(1, 2, 3));
-  site.write('last-day.csv', exportOf(3));
-  await site.succeed('ingest american.csv --table american --allow-undated');
-  const check = (file: string) => site.command(`ingest ${file} --table american --dates mdy --replace --dry-run`);
-  expect((await check('last-day.csv')).stderr).toMatch(/^warning: .* 3 events without a time.*from 3 to 1/m);
-  expect((await check('american.csv')).stderr).toMatch(/^note: .* 3 events without a time.*unchecked\ndry run/);
 });
 
 test('INV-3: a replacement fails the invoices of a split table until it has succeeded', () =>

@@ -3,7 +3,7 @@ import { CONTAINER_GUIDES, stepsOfPage } from '@tidemark/tools-services';
 import { root } from '../testing/root.ts';
 
 /** The pages whose first steps run in the gate, which has little time. All others run in the release check. */
-export const IN_THE_GATE: readonly string[] = ['README.md', 'docs/senders.md', 'docs/operating/repair.md'];
+export const IN_THE_GATE: readonly string[] = ['README.md'];
 
 /** Their first steps need an engine or a cluster, so `npm run test:compose` and `npm run test:kubernetes` run them. */
 export const IN_CONTAINERS: readonly string[] = Object.values(CONTAINER_GUIDES);

@@ -1,4 +1,4 @@
-import { randomQueryTests } from './random-queries.ts';
+import { sqliteQueryTest } from './random-queries.ts';
 
-// Every third seed has a split table. The release check has more seeds.
-randomQueryTests({ sqlite: 6, postgres: 3, dynamodb: 3 });
+// Every third seed has a split table. The release check has more seeds, and the other stores.
+sqliteQueryTest(6);

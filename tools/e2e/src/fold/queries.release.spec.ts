@@ -1,3 +1,4 @@
-import { randomQueryTests } from './random-queries.ts';
+import { serverQueryTests, sqliteQueryTest } from './random-queries.ts';
 
-randomQueryTests({ sqlite: 80, postgres: 12, dynamodb: 8 });
+sqliteQueryTest(80);
+serverQueryTests({ postgres: 12, dynamodb: 8 });

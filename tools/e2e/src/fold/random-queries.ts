@@ -256,18 +256,19 @@ async function runOn(views: Views, seeds: number, queryCount: number) {
 const TITLE = 'QRY-1, QRY-4, QRY-5, QRY-6, QRY-7: random queries equal arithmetic on the events';
 const MS_MAX = 180_000;
 
-/** Declares a test for each store, with this number of seeds. */
-export function randomQueryTests(seeds: Record<'sqlite' | 'postgres' | 'dynamodb', number>): void {
+export function sqliteQueryTest(seeds: number): void {
   test(
     `${TITLE} on SQLite`,
     async () => {
       const folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-queries-'));
       const views = await connectSqliteViews({ file: path.join(folder, 'views.sqlite') });
-      await runOn(views, seeds.sqlite, 30).finally(() => rmSync(folder, { recursive: true }));
+      await runOn(views, seeds, 30).finally(() => rmSync(folder, { recursive: true }));
     },
     MS_MAX,
   );
+}
 
+export function serverQueryTests(seeds: Record<'postgres' | 'dynamodb', number>): void {
   serverTests('postgres')(
     `${TITLE} on Postgres`,
     async ({ endpoint }) => runOn(await connectPostgresViews({ url: endpoint, warn() {} }), seeds.postgres, 15),

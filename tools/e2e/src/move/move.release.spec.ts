@@ -116,6 +116,8 @@ bothTest(
       INGEST_DEDUPE: 'postgres',
       TIDEMARK_BROKER: 'postgres',
     });
+    const old = { INGEST_DEDUPE: 'embedded', TIDEMARK_BROKER: 'embedded' };
+    expect(await site.refusalOf(old, 'ingest')).toContain('this queue was sealed');
     expect(await site.moveUnderLoad('dynamodb')).toMatchObject({ INGEST_DEDUPE: 'dynamodb', FOLD_VIEWS: 'dynamodb' });
   },
   240_000,

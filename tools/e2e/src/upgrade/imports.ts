@@ -85,26 +85,25 @@ const IMPORTS = [
   .flatMap((usage) => ['id', 'whole-row'].map((id) => ({ ...usage, id })))
   .map((usage, index) => ({ ...usage, table: `costs${index}` }));
 
-/** Declares the tests for the files that a release has imported, or for only one of them. */
-export function testImportsOf(release: Release, onlyFile?: string): void {
-  const imports = IMPORTS.filter(({ file }) => onlyFile === undefined || file === onlyFile);
+/** Declares the tests for the files that a release has imported. */
+export function testImportsOf(release: Release): void {
   let site: CallsSite;
 
   beforeAll(async () => {
     const [released] = await Promise.all([buildRelease(release), buildServices()]);
     site = await CallsSite.on('sqlite', undefined, released);
-    for (const { file, lines, table, id, hasSchema } of imports) {
+    for (const { file, lines, table, id, hasSchema } of IMPORTS) {
       site.write(file, `${lines.join('\n')}\n`);
       await site.tidemark('table', 'add', table, `--id=${id}`, ...(hasSchema ? [`--from=${file}`] : []));
       await site.tidemark('table', 'total', table, 'usage', '--every=month', '--time=date', '--sum=cost');
     }
     await site.start();
-    for (const { file, table, options } of imports) await site.tidemark('ingest', file, `--table=${table}`, ...options);
+    for (const { file, table, options } of IMPORTS) await site.tidemark('ingest', file, `--table=${table}`, ...options);
     await site.switchTo(current);
   });
   afterAll(() => site?.remove());
 
-  test.each(imports)(
+  test.each(IMPORTS)(
     'OPS-5: a file that the release imported is all duplicates: $file, --id $id, schema: $hasSchema',
     async ({ file, table, options, count, sum }) => {
       const { code, stdout, stderr } = await site.run(
