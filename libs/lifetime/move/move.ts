@@ -195,7 +195,7 @@ const FIXES: Partial<Record<FaultCode, string>> = {
   invalid:
     'the source is still the log: unless another fix is named, choose another target, or archive these ops ' +
     'and run the move again; erase their stream only if you can import all its events again',
-  corrupt: 'the source is still the log: remove the target, and move to an empty store',
+  corrupt: 'the source is still the log: move to an empty store, and remove this target if it has nothing else',
 };
 
 function withFix(thrown: unknown): unknown {

@@ -245,5 +245,6 @@ function assertOwner({ name, owner }: Consumer, caller: string | null): void {
 }
 
 function notFound({ name }: ConsumerKey): never {
-  throw new Fault('not_found', `the stream has no consumer "${name}": an admin creates it with PUT`);
+  const fix = 'check both names with tidemark consumers, or have an admin create it with PUT';
+  throw new Fault('not_found', `the stream has no consumer "${name}": ${fix}`);
 }
