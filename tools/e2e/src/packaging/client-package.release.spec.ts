@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import path from 'node:path';
+import { createInterface } from 'node:readline';
 import { gzipSync } from 'node:zlib';
 import { spawn } from 'node:child_process';
 import { connectIngest } from '@tidemark/libs-client/plain';
@@ -70,8 +71,10 @@ test('the examples run on Node 20 and 24, edit one item many times, and lose not
       );
       expect(await application.run(node, 'groceries-log.js', relay)).toBe(titles);
       const live = spawn(node, ['groceries-live.js', fold], { cwd: application.folder });
-      for await (const text of live.stdout.setEncoding('utf8')) if (text === 'Order 2 kg of flour, Buy yeast\n') break;
+      // The second run may print twice: the snapshot that the first run left in the cache, and the changes since.
+      const { value: firstLine } = await createInterface(live.stdout)[Symbol.asyncIterator]().next();
       live.kill();
+      expect(firstLine).toBe('Order 2 kg of flour, Buy yeast');
     }
   } finally {
     await Promise.all(services.map((service) => service.destroy()));
