@@ -6,11 +6,13 @@ const DEFINITION = tableDefinition('ops', [
   ['seq', 'N'],
 ]);
 
-/** Answers DescribeTable with one status after another, the last forever. */
+/** Answers DescribeTable with one status or exception after another, the last forever. */
 function tableThat(statuses: string[], makes: () => void = () => {}): DynamoClient {
   const send = async (command: object) => {
     if (command.constructor.name === 'CreateTableCommand') return makes();
-    return { Table: { TableStatus: statuses.length > 1 ? statuses.shift() : statuses[0] } };
+    const status = (statuses.length > 1 ? statuses.shift() : statuses[0]) ?? '';
+    if (status.endsWith('Exception')) throw Object.assign(new Error(status), { name: status });
+    return { Table: { TableStatus: status } };
   };
   return { send: send as DynamoClient['send'] };
 }
@@ -46,4 +48,13 @@ test('RLY-18: one that is made is waited for, also when another process makes it
     throw Object.assign(new Error('no'), { name: 'AccessDeniedException' });
   };
   await expect(createTable(tableThat(['ACTIVE'], denied), DEFINITION, sleeper)).rejects.toThrow('no');
+});
+
+test('RLY-18: a new table that DescribeTable does not find yet is waited for, but a denial ends the wait', async () => {
+  const sleeper = waits();
+  const late = tableThat(['ResourceNotFoundException', 'CREATING', 'ACTIVE']);
+  expect(await createTable(late, DEFINITION, sleeper)).toBe(true);
+  expect(sleeper.slept).toHaveLength(2);
+  const denied = tableThat(['AccessDeniedException', 'ACTIVE']);
+  await expect(createTable(denied, DEFINITION, sleeper)).rejects.toThrow('AccessDeniedException');
 });

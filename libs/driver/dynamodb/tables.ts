@@ -63,8 +63,11 @@ export async function waitForTable(
   isReady: (table: TableDescription) => boolean,
 ): Promise<void> {
   for (let polls = 0; polls < POLLS_MAX; polls++) {
-    const { Table = {} } = await client.send(new DescribeTableCommand({ TableName: name }));
-    if (isReady(Table)) return;
+    const described = await client.send(new DescribeTableCommand({ TableName: name })).catch((thrown: unknown) => {
+      // DescribeTable is eventually consistent, so it may not find a table right after CreateTable.
+      if (nameOf(thrown) !== 'ResourceNotFoundException') throw thrown;
+    });
+    if (described?.Table !== undefined && isReady(described.Table)) return;
     await sleeper.sleep(POLL_MS);
   }
   throw new Fault('unavailable', `the table "${name}" is not active after ${(POLLS_MAX * POLL_MS) / 1000} s`);
