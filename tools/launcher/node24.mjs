@@ -50,7 +50,9 @@ async function restart(script, args, orphaned) {
   // Windows a forwarded signal would kill it, so it shares our console and gets the Ctrl-C from there.
   const detached = process.platform !== 'win32';
   const child = spawn(node, [script, ...args], { stdio: ['inherit', 'inherit', 'inherit', 'ipc'], detached });
-  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => detached && child.kill(signal));
+  // A terminal sends Ctrl-C to the whole group, so that it also stops the programs that the script has started.
+  process.on('SIGINT', () => detached && process.kill(-child.pid, 'SIGINT'));
+  process.on('SIGTERM', () => detached && child.kill('SIGTERM'));
   orphaned?.addEventListener('abort', () => child.connected && child.disconnect());
   return new Promise((resolve, reject) => {
     child.once('error', (error) => reject(tooOld(`${node} does not run here (${error.code})`)));
