@@ -55,6 +55,13 @@ test('BRK-5: a replay that crashed before the letter was removed is repeated, an
   expect([await stored(), await idsLeft()]).toEqual([[KEY], []]);
 });
 
+test('BRK-5: a letter stays if its replay cannot reach the log', async () => {
+  await park({ body: event('e1'), key: KEY });
+  jest.spyOn(opStore, 'append').mockRejectedValueOnce(new Fault('unavailable', 'away'));
+  await expect(letters.replay(TENANT, 1n)).rejects.toThrow('away');
+  expect([await stored(), await idsLeft()]).toEqual([[], [1n]]);
+});
+
 test('BRK-5: what still cannot become an op stays, with the reason', async () => {
   await park({ body: Buffer.from('no event') }, { body: event('e1'), key: KEY });
   await expect(letters.replay(TENANT, 1n)).rejects.toMatchObject({ outcome: 'not-done' });

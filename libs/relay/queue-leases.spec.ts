@@ -13,3 +13,15 @@ test.each([true, false])('BRK-5: callers share a slow renewal, and all get its r
   response.resolve(isRenewed);
   expect([await first, await second]).toEqual([isRenewed, isRenewed]);
 });
+
+test('BRK-5: a lease is renewed before it lapses, a failed renewal is a fault, and a lost lease stays lost', async () => {
+  const time = new ManualTime();
+  const renew = jest.fn().mockRejectedValueOnce(new Error('away')).mockResolvedValueOnce(false).mockResolvedValue(true);
+  const lease = new HeldLease({ renew, release: async () => {} }, time);
+  const heldLater = (): Promise<boolean> => {
+    time.advance(QUEUE_LEASE_MS / 2);
+    return lease.held();
+  };
+  await expect(heldLater()).rejects.toThrow('away');
+  expect([await heldLater(), await heldLater(), lease.hasLapsed]).toEqual([false, false, true]);
+});

@@ -1,36 +1,96 @@
-import { LruMap } from '@tidemark/kernel';
+import type { Delivery } from '@tidemark/broker';
+import { Fault, LruMap } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
-import { MemoryOpStore, anOp } from '@tidemark/op-store/testing';
+import { MemoryOpStore, anOp, readAll } from '@tidemark/op-store/testing';
 import { encodeEvent } from '@tidemark/wire';
-import { type StreamLamports, StreamIntake } from './stream-intake.ts';
+import { type StreamLamports, StreamIntake, withAppend } from './stream-intake.ts';
 
-test('LIF-16: events that arrive after a restore win over all from before it, which keep their lamports', async () => {
-  const opStore = Object.assign(new MemoryOpStore(), { base: () => 5000n });
-  const options = {
+/** The event with this number of the queue, which was received in the same millisecond. */
+function eventAt(ms: number): Delivery {
+  const receivedTimestamp = new Date(ms).toISOString();
+  const body = encodeEvent({ table: 't', receivedTimestamp, id: `${ms}`, entity: null, data: '{}' });
+  const topic = { queueName: '0', table: 't' };
+  return { queue: 'q', seq: BigInt(ms), topic, idempotencyKey: null, attempt: 1, body };
+}
+
+/** An intake that retries without a pause. `faultOf` gets the events of each append and its number, from 1. */
+function openFailing(faultOf: (events: readonly number[], nth: number) => Fault | null, base = 0n) {
+  const log = Object.assign(new MemoryOpStore(), { base: () => base });
+  const appends: number[][] = [];
+  const opStore = withAppend(log, async (stream, ops) => {
+    const events = ops.map(({ targetId }) => Number(targetId));
+    const fault = faultOf(events, appends.push(events));
+    if (fault !== null) throw fault;
+    return log.append(stream, ops);
+  });
+  const consumer = { deadLetter: jest.fn(), nak: jest.fn() };
+  const intake = new StreamIntake('0.t', consumer, {
     opStore,
-    sleeper: new ManualTime(),
+    sleeper: { async sleep() {} },
     random: new SeededRandom(1),
     log: { warn() {} },
     metrics: { appended() {}, repeated() {}, parked() {} },
-  };
-  const intake = new StreamIntake('0.t', { deadLetter: jest.fn(), nak: jest.fn() }, options);
-  const receivedAt = (ms: number) => ({
-    queue: 'q',
-    seq: BigInt(ms),
-    topic: { queueName: '0', table: 't' },
-    idempotencyKey: null,
-    attempt: 1,
-    body: encodeEvent({
-      table: 't',
-      receivedTimestamp: new Date(ms).toISOString(),
-      id: null,
-      entity: null,
-      data: '{}',
-    }),
   });
-  for (const batch of [[3], [4, 6], [7]])
-    await intake.store(batch.map(receivedAt), async () => true, new AbortController().signal);
-  expect((await opStore.read('0.t', 0n, 9)).ops.map(({ op }) => op.lamport)).toEqual([3n, 4n, 6001n, 6002n]);
+  return {
+    appends,
+    consumer,
+    /** Returns the events that may be acknowledged. */
+    async store(events: readonly number[], mayGoOn = async () => true): Promise<number[] | null> {
+      const settled = await intake.store(events.map(eventAt), mayGoOn, new AbortController().signal);
+      return settled && settled.map(({ seq }) => Number(seq));
+    },
+    stored: async () => (await readAll(log, '0.t', 100)).map(({ op }) => op),
+  };
+}
+
+const OUTAGE = new Fault('unavailable', 'no connection');
+const TOO_LARGE = new Fault('too_large', 'too large');
+
+test.each([0, 2, 3])(
+  'LIF-16: events that arrive after a restore win over all from before it, which keep their lamports (append %i fails)',
+  async (failing) => {
+    const { store, stored } = openFailing((_, nth) => (nth === failing ? OUTAGE : null), 5000n);
+    for (const batch of [[3], [4, 5], [7]]) await store(batch);
+    expect((await stored()).map(({ lamport }) => lamport)).toEqual([3n, 4n, 5001n, 5002n]);
+  },
+);
+
+describe.each([1, 3, 5])('BRK-5: event %i of five, which the log refuses,', (refused) => {
+  const EVENTS = [1, 2, 3, 4, 5];
+  const others = EVENTS.filter((event) => event !== refused);
+
+  test('is parked alone, and the others are stored in order, whichever append meets an outage', async () => {
+    // Five attempts, and two appends for each of up to three halvings.
+    for (let failing = 1; failing <= 5 + 2 * 3; failing++) {
+      const { store, stored, consumer } = openFailing((events, nth) => {
+        if (nth === failing) return OUTAGE;
+        return events.includes(refused) ? TOO_LARGE : null;
+      });
+      expect(await store(EVENTS)).toEqual(EVENTS);
+      expect((await stored()).map(({ targetId }) => Number(targetId))).toEqual(others);
+      const parked = consumer.deadLetter.mock.calls.map(([{ seq }]) => Number(seq));
+      expect(new Set(parked)).toEqual(new Set([refused]));
+    }
+  });
+
+  test('is returned to the queue if it cannot be parked, and only the others are acknowledged', async () => {
+    const { store, consumer } = openFailing((events) => (events.includes(refused) ? TOO_LARGE : null));
+    consumer.deadLetter.mockRejectedValue(new Fault('disk_full', 'no room'));
+    expect(await store(EVENTS)).toEqual(others);
+    expect(consumer.nak.mock.calls).toEqual([[[eventAt(refused)], 30_000]]);
+  });
+});
+
+test('BRK-5: a batch fails if its refused event can be neither parked nor returned to the queue', async () => {
+  const { store, consumer } = openFailing(() => TOO_LARGE);
+  consumer.deadLetter.mockRejectedValue(OUTAGE);
+  consumer.nak.mockRejectedValue(OUTAGE);
+  await expect(store([1])).rejects.toBe(OUTAGE);
+});
+
+test('BRK-5: a batch is neither retried nor acknowledged after the lease is lost', async () => {
+  const { store, appends } = openFailing((_, nth) => (nth === 1 ? OUTAGE : null));
+  expect([await store([1], async () => false), appends]).toEqual([null, [[1]]]);
 });
 
 describe('RLY-20: an event after the pushes of a client', () => {
@@ -74,6 +134,13 @@ describe('RLY-20: an event after the pushes of a client', () => {
     expect([await event(102n), await event(103n)]).toEqual([121n, 122n]);
     await push(140n);
     expect([await event(104n), await event(200n)]).toEqual([141n, 200n]);
+  });
+
+  test('wins over a push with its own number, and over an event that was raised to it', async () => {
+    const { event, push } = open();
+    await event(100n);
+    await push(101n);
+    expect([await event(101n), await event(102n)]).toEqual([102n, 103n]);
   });
 
   test('wins over them in the next term of the lease', async () => {

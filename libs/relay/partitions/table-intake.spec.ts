@@ -1,12 +1,13 @@
-import { statsByTenant } from '@tidemark/broker';
+import { type Delivery, statsByTenant } from '@tidemark/broker';
 import { MemoryBroker, passManualTime } from '@tidemark/broker/testing';
 import { Fault } from '@tidemark/kernel';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { MemoryConsumerStore, MemoryOpStore, readAll, someOps, writeLayout } from '@tidemark/op-store/testing';
-import { encodeEvent, encodeMarker, idempotencyKey, partitionNames, partitionOfKey } from '@tidemark/wire';
+import { encodeEvent, encodeMarker, idempotencyKey, layoutName, partitionNames, partitionOfKey } from '@tidemark/wire';
 import { DeadLetterService } from '../dead-letters.ts';
 import { Intake } from '../intake.ts';
 import { routedLog, routerOf } from '../testing/router.ts';
+import { TableIntake } from './table-intake.ts';
 
 const TABLE = '0.calls';
 const keyOf = (id: string): string => idempotencyKey('0', 'calls', id);
@@ -186,4 +187,69 @@ test('a relay keeps the lease of a queue that it gives up until its slow batch i
   world.start('second');
   await world.pass(15_000);
   expect([append.mock.calls.length, await world.streamsWith('a')]).toEqual([1, [TABLE]]);
+});
+
+describe('a batch', () => {
+  const OUTAGE = new Fault('unavailable', 'no connection');
+  const PARTITIONS = partitionNames(TABLE, 2);
+  const EVENT = { table: 'calls', receivedTimestamp: 't', id: null, entity: null, data: '{}' };
+  /** The marker splits the table, and the events behind it go to one partition each. */
+  const bodies = [encodeEvent(EVENT), encodeMarker(2), encodeEvent(EVENT), encodeEvent(EVENT)];
+
+  /** Returns the seqs that may be acknowledged. The lease is lost before any retry. */
+  async function store(batch: Uint8Array[], table = 'calls', deadLetter = jest.fn()): Promise<bigint[] | null> {
+    const topic = { queueName: '0', table };
+    const consumer = { deadLetter, nak: () => Promise.resolve() };
+    const intake = new TableIntake(topic, consumer, {
+      broker: world.broker,
+      router: world.router,
+      opStore: world.log,
+      clock: world.time,
+      sleeper: { sleep: () => new Promise(setImmediate) },
+      random: new SeededRandom(1),
+      log: { warn() {} },
+      metrics: { appended() {}, repeated() {}, parked() {} },
+    });
+    const deliveries = batch.map((body, at): Delivery => {
+      return { topic, queue: 'q', seq: BigInt(at + 1), body, idempotencyKey: null, attempt: 1 };
+    });
+    const settled = await intake.store(deliveries, async () => false, world.stop.signal);
+    return settled && settled.map(({ seq }) => seq).sort();
+  }
+
+  test.each([
+    [TABLE, [0n, 0n, 0n, 0n]],
+    [layoutName(TABLE), [1n, 0n, 0n, 0n]],
+    [PARTITIONS[0]!, [1n, 1n, 0n, 1n]],
+    [PARTITIONS[1]!, [1n, 1n, 1n, 0n]],
+  ])('PAR-1: stops at a failed append to %s, and nothing of it is acknowledged', async (failing, heads) => {
+    const append = world.log.append.bind(world.log);
+    let faults = 1;
+    world.log.append = (stream, ops) =>
+      stream === failing && faults-- > 0 ? Promise.reject(OUTAGE) : append(stream, ops);
+    expect(await store(bodies)).toBeNull();
+    const streams = [TABLE, layoutName(TABLE), ...PARTITIONS];
+    expect(await Promise.all(streams.map((stream) => world.log.head(stream)))).toEqual(heads);
+  });
+
+  test('PAR-1: is not acknowledged while the layout cannot be read', async () => {
+    jest.spyOn(world.router, 'layoutOf').mockRejectedValueOnce(OUTAGE);
+    expect([await store(bodies), await world.log.head(TABLE)]).toEqual([null, 0n]);
+  });
+
+  test('BRK-5: is acknowledged without the events that could not be parked', async () => {
+    const broken = Buffer.from('no event');
+    const settled = await store([broken, ...bodies, broken], 'calls', jest.fn().mockRejectedValue(OUTAGE));
+    expect(settled).toEqual([2n, 3n, 4n, 5n]);
+  });
+
+  test('ING-15: of rejects is not acknowledged while they cannot be compared or stored', async () => {
+    const reuses = { key: keyOf('a'), opId: keyOf('a'), fingerprint: 1n, mayDiffer: [] };
+    const reject = encodeEvent({ ...EVENT, table: 'calls_rejected', reuses });
+    jest.spyOn(world.router, 'findEvent').mockRejectedValueOnce(OUTAGE);
+    expect(await store([reject], 'calls_rejected')).toBeNull();
+    jest.spyOn(world.log, 'append').mockRejectedValueOnce(OUTAGE);
+    expect(await store([reject], 'calls_rejected')).toBeNull();
+    expect(await store([reject], 'calls_rejected')).toEqual([1n]);
+  });
 });

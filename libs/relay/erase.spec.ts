@@ -1,0 +1,90 @@
+import { Fault } from '@tidemark/kernel';
+import { Layouts } from '@tidemark/op-store';
+import { MemoryOpStore, someOps, writeLayout } from '@tidemark/op-store/testing';
+import { layoutName, partitionNames } from '@tidemark/wire';
+import { type EraseOptions, eraseStream } from './erase.ts';
+
+const TABLE = '0.calls';
+const STREAMS = [TABLE, ...partitionNames(TABLE, 2)];
+/** Ingest is notified after the ops are gone. Otherwise a record that it accepts again would be erased too. */
+const STEPS = [
+  ...STREAMS.map((stream) => `erase ${stream}`),
+  'announce 0/calls',
+  ...STREAMS.map((stream) => `drop the parked batches of ${stream}`),
+  `overwrite ${TABLE}`,
+];
+
+/** A split table with one op in each of its streams. `steps` gets each step when it has ended. */
+async function openTable(failingStep?: string) {
+  const opStore = new MemoryOpStore();
+  for (const stream of STREAMS) await opStore.append(stream, someOps(1));
+  await writeLayout(opStore, TABLE, 2);
+  const steps: string[] = [];
+  const step = async (name: string): Promise<void> => {
+    await new Promise(setImmediate);
+    if (name === failingStep) throw new Fault('unavailable', 'no connection');
+    steps.push(name);
+  };
+  const erase = opStore.erase.bind(opStore);
+  const options = {
+    opStore: Object.assign(opStore, {
+      erase: (stream: string) => step(`erase ${stream}`).then(() => erase(stream)),
+      overwriteRemoved: (stream?: string): Promise<string | null> => step(`overwrite ${stream}`).then(() => null),
+    }),
+    layouts: new Layouts(opStore),
+    consumers: { dropErased: (stream) => step(`drop the parked batches of ${stream}`) },
+    announceErasure: ({ tenant, table }) => step(`announce ${tenant}/${table}`),
+    log: { warn: jest.fn() },
+  } satisfies EraseOptions;
+  return { options, steps };
+}
+
+test('RLY-19, PAR-8: an erasure takes its steps in order, for every partition, before it responds', async () => {
+  const { options, steps } = await openTable();
+  expect(await eraseStream(options, TABLE, {})).toEqual({ stream: TABLE, erased: 3n, head: 1n, partitions: 2 });
+  expect(steps).toEqual(STEPS);
+});
+
+test.each(STEPS.slice(1, -1))(
+  'ERA-2: an erasure that cannot %s stops, and says that it is partly done',
+  async (step) => {
+    const { options, steps } = await openTable(step);
+    await expect(eraseStream(options, TABLE, {})).rejects.toMatchObject({
+      code: 'unavailable',
+      outcome: 'partly',
+      message: expect.stringContaining('erase it again'),
+    });
+    expect(steps).toEqual(STEPS.slice(0, STEPS.indexOf(step)));
+  },
+);
+
+test.each(['tableOfPart', 'streamsOf'] as const)(
+  'PAR-8: nothing is erased if %s cannot read the layout',
+  async (read) => {
+    const { options, steps } = await openTable();
+    jest.spyOn(options.layouts, read).mockRejectedValue(new Fault('unavailable', 'no connection'));
+    await expect(eraseStream(options, TABLE, {})).rejects.toMatchObject({ outcome: 'not-done' });
+    expect(steps).toEqual([]);
+  },
+);
+
+test.each([STREAMS[1]!, layoutName(TABLE)])('PAR-8: %s is not erased without its table', async (part) => {
+  const { options, steps } = await openTable();
+  await expect(eraseStream(options, part, {})).rejects.toMatchObject({ code: 'conflict' });
+  expect(steps).toEqual([]);
+});
+
+test('ERA-4: an erasure reports the bytes that it could not overwrite', async () => {
+  const { options } = await openTable();
+  options.opStore.overwriteRemoved = async () => 'a reader is open';
+  expect(await eraseStream(options, TABLE, {})).toMatchObject({ not_overwritten: 'a reader is open' });
+});
+
+test('RLY-19: a relay that cannot notify ingest logs that the records are still duplicates', async () => {
+  const { options } = await openTable();
+  await eraseStream({ ...options, announceErasure: null }, TABLE, { caller: 'admin' });
+  expect(options.log.warn).toHaveBeenLastCalledWith(
+    { caller: 'admin', stream: TABLE },
+    expect.stringContaining('RELAY_INTAKE=on'),
+  );
+});
