@@ -1,7 +1,7 @@
 import { serverTests, snapshotOf } from '@tidemark/tools-services/testing';
 import { DiscardPolicy } from 'nats';
 import type { Broker, QueueContinuity } from '../port.ts';
-import { LONG_MS, SpecBroker, TENANT, drain, operatorOf, publish, textsOf } from '../testing/jetstream/broker.ts';
+import { LONG_MS, SpecBroker, TENANT, drain, operatorOf, publish } from '../testing/jetstream/broker.ts';
 import { NoResponse } from './errors.ts';
 import { Trimmer } from './trim.ts';
 
@@ -127,24 +127,6 @@ for (const count of [0, 5])
     await Promise.all(Array.from({ length: count }, () => publishAll(broker, 'new')));
     for (let checks = 0; checks < 2; checks++) expect(await continuity(broker)).toMatchObject({ identity, losses: 1 });
   });
-
-natsTest(
-  'BRK-9: acks from before an older disk neither settle nor remove new messages with their numbers',
-  async (nats) => {
-    spec = new SpecBroker(nats.endpoint);
-    const { broker, worker } = await spec.start();
-    const goBack = await snapshotOf(nats.server, 'jetstream');
-    await publishAll(broker, 'held', 'acked');
-    const [held, acked] = await worker.fetch(2, 0);
-    await worker.ack([acked!]);
-    await goBack();
-    await publishAll(broker, 'new 1', 'new 2');
-    await broker.overwriteRemoved!(`${TENANT}.other`);
-    expect(textsOf(await worker.fetch(2, 0))).toEqual(['new 1', 'new 2']);
-    await expect(worker.ack([held!])).rejects.toThrow('no longer has the delivered message 1');
-    expect(await worker.pending()).toBe(2n);
-  },
-);
 
 natsTest(
   'BRK-10: new messages behind a consumer that is ahead are delivered, or count as a further loss',

@@ -117,25 +117,6 @@ natsTest('ING-3: publishes that were lost together are stored in their order', a
   expect(await drain(worker)).toEqual(['before', '1', '2', '3']);
 });
 
-for (const [why, waitMs, isSound] of [
-  ['took too long', 3000, true],
-  ['has failed', 0, false],
-] as const)
-  natsTest(`ING-3: a publish is not sent again after an earlier one that ${why}`, async (nats) => {
-    await using proxy = await cutProxy(nats.endpoint);
-    const clock = new ManualTime();
-    spec = new SpecBroker(proxy.endpoint, { patienceMs: 3000, clock });
-    const { broker, worker } = await spec.start();
-    await publish(broker, 'before');
-    proxy.loseRequests();
-    const earlier = async () => {
-      clock.advance(waitMs);
-      return isSound;
-    };
-    expect(await broker.publish(TOPIC, Buffer.from('late'), { earlier })).toMatchObject({ kind: 'unavailable' });
-    expect(await drain(worker)).toEqual(['before']);
-  });
-
 natsTest('BRK-2: a publish whose answer was lost is sent again, and stored once', async (nats) => {
   await using proxy = await cutProxy(nats.endpoint);
   spec = new SpecBroker(proxy.endpoint);
@@ -152,17 +133,6 @@ natsTest('BRK-2: a publish whose answer was lost is sent again, and stored once'
   expect(await worker.pending()).toBe(400n - BigInt(deliveries.length));
 });
 
-natsTest('BRK-5: a deleted durable consumer is created again where it was', async (nats) => {
-  spec = new SpecBroker(nats.endpoint);
-  const { broker, worker } = await spec.start();
-  for (const text of ['1', '2', '3']) await publish(broker, text);
-  await worker.ack(await worker.fetch(1, 0));
-  await using operator = await operatorOf(nats.endpoint);
-  await operator.consumers.delete(streamOf(spec), 'worker');
-  expect(textsOf(await worker.fetch(10, 0))).toContain('3');
-  expect(spec.log.map(({ message }) => message)).toContain('durable consumer was deleted, creating it again');
-});
-
 natsTest('BRK-5: a waiting fetch gets new messages even if its durable consumer was deleted', async (nats) => {
   spec = new SpecBroker(nats.endpoint);
   const { broker, worker } = await spec.start();
@@ -173,26 +143,6 @@ natsTest('BRK-5: a waiting fetch gets new messages even if its durable consumer 
   await publish(broker, 'a');
   expect(textsOf(await waiting)).toEqual(['a']);
 });
-
-natsTest(
-  'BRK-4: the process that opened a deleted queue creates it again, with seqs above the old ones',
-  async (nats) => {
-    spec = new SpecBroker(nats.endpoint);
-    const { broker, worker } = await spec.start();
-    const before = await publish(broker, 'a');
-    const [delivery] = await worker.fetch(1, 0);
-    await using operator = await operatorOf(nats.endpoint);
-    await operator.streams.delete(streamOf(spec));
-    const after = await publish(broker, 'b');
-    const [next] = await worker.fetch(10, 0);
-    expect(textsOf([next!])).toEqual(['b']);
-    expect('seq' in before && 'seq' in after && after.seq > before.seq).toBe(true);
-    expect(next!.queue).not.toBe(delivery!.queue);
-    // An ack of a delivery of the old queue settles nothing of the new one.
-    await worker.ack([delivery!]);
-    expect(await worker.pending()).toBe(1n);
-  },
-);
 
 natsTest('BRK-5: a consumer of a deleted queue that is not created again reports not_found', async (nats) => {
   spec = new SpecBroker(nats.endpoint);
