@@ -1,4 +1,4 @@
-/** The cut and restore cases on SQLite. tools/e2e/src/lifetime runs the same cases on Postgres and DynamoDB. */
+/** The cases that lifetime.spec.ts leaves out. tools/e2e/src/lifetime runs all cases on Postgres and DynamoDB. */
 import { createUnpackedLog, useTinyPacks } from '@tidemark/op-store/sqlite/testing';
 import Database from 'better-sqlite3';
 import { recogniseCopy } from './restore/copy.ts';
@@ -10,7 +10,7 @@ const CASE_MS = 180_000;
 const withPacks = () => sqlitePlace(undefined, useTinyPacks);
 
 describe('on SQLite, with packs of two ops', () => {
-  for (const { title, run } of sqlLifetimeCases)
+  for (const { title, run } of sqlLifetimeCases.filter(({ isQuick }) => !isQuick))
     test(title, async () => run(await new Rig(withPacks()).open()), CASE_MS);
 });
 

@@ -1,4 +1,4 @@
-/** The cases of lifetime.all.spec.ts on a log that an earlier release has created, and that has no packs. */
+/** The cut and restore cases on a log that an earlier release has created, and that has no packs. */
 import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
 import { Rig, sqlLifetimeCases } from './testing/index.ts';
 import { sqlitePlace } from './testing/sqlite-place.ts';

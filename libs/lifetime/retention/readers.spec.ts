@@ -1,7 +1,7 @@
 import type { MarkNotes, ViewState } from '@tidemark/views';
 import { HOUR, Rig } from '../testing/rig.ts';
 import { sqlitePlace } from '../testing/sqlite-place.ts';
-import { FoldReporter } from './readers.ts';
+import { FoldReporter, NamedReaders } from './readers.ts';
 
 /** A fold with the streams a, b and c, one on each page. `report` returns those that it has read. */
 async function open() {
@@ -71,4 +71,53 @@ test('LIF-4: a fold releases no op before its views are synced', async () => {
   await expect(report()).rejects.toThrow('the sync failed');
   isFailing = false;
   expect([await report(), await report()]).toEqual([0n, 9n]);
+});
+
+describe('LIF-4: beside other readers and folds,', () => {
+  let rig: Rig;
+  let readers: NamedReaders;
+  const holders = async () =>
+    (await readers.list(null, 9)).streams[0]?.holders.map(({ name, through }) => `${name} ${through}`);
+
+  beforeEach(async () => {
+    rig = await new Rig(sqlitePlace()).open();
+    readers = new NamedReaders(rig.parts);
+    await rig.push(9);
+  });
+
+  /** A fold whose watermark the test can change. */
+  function foldAt(name: string, foldedThrough: bigint) {
+    const watermark = { foldedThrough };
+    const state = { stream: 's', mark: { watermark }, build: null } as ViewState;
+    const views = { marks: async (after: string | null) => (after === null ? [state] : []), marksOf: async () => [] };
+    return { watermark, reporter: new FoldReporter(rig.parts, name, views) };
+  }
+
+  test('a reader ends only its own lease, and holds its ops to the last millisecond', async () => {
+    await readers.hold('s', 'a', 1n, HOUR);
+    await readers.hold('s', 'b', 2n, HOUR);
+    await readers.release('s', 'b');
+    rig.time.advance(HOUR - 1);
+    expect(await holders()).toEqual(['a 1']);
+  });
+
+  test('each fold holds its own ops, and one that was removed registers again', async () => {
+    await rig.retain({});
+    const [ahead, behind] = [foldAt('ahead', 9n), foldAt('behind', 2n)];
+    for (const { reporter } of [ahead, behind, ahead, behind]) await reporter.report();
+    expect(await holders()).toEqual(['ahead 9', 'behind 2']);
+    await readers.removeFold('behind');
+    expect(await holders()).toEqual(['ahead 9']);
+    await behind.reporter.report();
+    expect(await holders()).toEqual(['ahead 9', 'behind 2']);
+  });
+
+  test('a fold does not release ops of a watermark that a failover has undone', async () => {
+    await rig.retain({});
+    const { watermark, reporter } = foldAt('f', 9n);
+    await reporter.report();
+    watermark.foldedThrough = 4n;
+    await reporter.report();
+    expect(await holders()).toEqual(['f 4']);
+  });
 });

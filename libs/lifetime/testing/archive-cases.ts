@@ -27,6 +27,7 @@ function switchTo({ archive }: Rig, ...copies: Files[]): void {
 export const archiveCases: readonly LifetimeCase[] = [
   {
     title: 'LIF-10, LIF-23: an older archive has its erasures repeated, and is refused until it has all files',
+    isQuick: true,
     async run(rig) {
       for (const stream of ['s', 'erased']) await rig.push(6, 'op', stream);
       await rig.retain(ARCHIVE);
@@ -51,6 +52,7 @@ export const archiveCases: readonly LifetimeCase[] = [
   },
   {
     title: 'LIF-23: a copy of the archive from within the last run is older too',
+    isQuick: true,
     async run(rig) {
       await rig.push(14);
       let within: Files | undefined;
@@ -156,6 +158,7 @@ export const archiveCases: readonly LifetimeCase[] = [
   },
   {
     title: 'LIF-7: a segment in cold storage is named to its readers, or written again if the database has its ops',
+    isQuick: true,
     async run(rig) {
       await rig.push(10);
       await rig.retain(ARCHIVE);

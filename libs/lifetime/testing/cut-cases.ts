@@ -107,6 +107,7 @@ const readingCases: readonly LifetimeCase[] = [
   },
   {
     title: 'LIF-6: readers of deleted ops get the floor and the snapshot, and nothing is deleted before its age',
+    isQuick: true,
     async run(rig) {
       const rule = { age: '8h', then: 'delete', snapshot: '/of/{stream}' };
       for (const prefix of ['a', 'b']) {
@@ -143,6 +144,7 @@ const readingCases: readonly LifetimeCase[] = [
   },
   {
     title: 'LIF-8: the repeat of a cut op gets its old seq until the rule ends that',
+    isQuick: true,
     async run(rig) {
       const rule = { ...ARCHIVE, ids: '2h' };
       const seqs = await rig.push(10);
@@ -160,6 +162,7 @@ const readingCases: readonly LifetimeCase[] = [
 const ruleCases: readonly LifetimeCase[] = [
   {
     title: 'LIF-4, LIF-5: ops leave by age, count and size, and the newest stays',
+    isQuick: true,
     catches: ['cuts the newest op'],
     async run(rig) {
       await rig.push(19);
@@ -175,6 +178,7 @@ const ruleCases: readonly LifetimeCase[] = [
   },
   {
     title: 'LIF-5: the first run deletes nothing, and a rule that archives again deletes no more',
+    isQuick: true,
     async run(rig) {
       await rig.push(14);
       await rig.retain(DELETE);
@@ -190,6 +194,7 @@ const ruleCases: readonly LifetimeCase[] = [
   },
   {
     title: 'LIF-5: a run stops when its rules change, and a second relay leaves the work to the first',
+    isQuick: true,
     async run(rig) {
       await rig.push(20);
       let rules = rulesOf(ARCHIVE);
@@ -207,6 +212,7 @@ const ruleCases: readonly LifetimeCase[] = [
   },
   {
     title: 'LIF-2: nothing is cut while the archive is full or garbles files',
+    isQuick: true,
     async run(rig) {
       await rig.push(10);
       const put = rig.archive.put.bind(rig.archive);
@@ -225,6 +231,7 @@ const ruleCases: readonly LifetimeCase[] = [
   },
   {
     title: 'LIF-2: a listed segment that is gone, or no longer what the database has, is written again before its cut',
+    isQuick: true,
     async run(rig) {
       for (const stream of ['gone', 'changed']) await rig.push(10, 'op', stream);
       await rig.retain({});
@@ -237,6 +244,7 @@ const ruleCases: readonly LifetimeCase[] = [
   },
   {
     title: 'LIF-4: everything from an unreadable op on stays, and what is before it can be read',
+    isQuick: true,
     async run(rig) {
       await rig.push(20);
       await rig.damage.set('s', 7n, 'extra', '[');
@@ -248,6 +256,7 @@ const ruleCases: readonly LifetimeCase[] = [
   },
   {
     title: 'LIF-4: folds, their rebuilds and named readers hold their ops',
+    isQuick: true,
     async run(rig) {
       await rig.push(22);
       const views = new MemoryViews(new MemoryViewsStore());
@@ -291,6 +300,7 @@ function leaseBesideDeletion(rig: Rig) {
 const raceCases: readonly LifetimeCase[] = [
   {
     title: 'LIF-3: a relay may die at any step',
+    isQuick: true,
     catches: [
       'deletes before the floor is raised, in another transaction',
       'raises the floor before the segment is listed',
@@ -309,6 +319,7 @@ const raceCases: readonly LifetimeCase[] = [
   },
   {
     title: 'LIF-3: another relay may do the same work at any step',
+    isQuick: true,
     catches: ['lists without comparing the end of the list'],
     run(rig) {
       const work = (stream: string) => rig.cut(stream, ARCHIVE);
@@ -327,6 +338,7 @@ const raceCases: readonly LifetimeCase[] = [
   },
   {
     title: 'LIF-4: a lease at any step of a deletion holds, or is refused',
+    isQuick: true,
     catches: ['raises the floor without looking at new leases'],
     run(rig) {
       const { lease, deletion, check } = leaseBesideDeletion(rig);
@@ -335,6 +347,7 @@ const raceCases: readonly LifetimeCase[] = [
   },
   {
     title: 'LIF-4: a deletion at any step of a lease makes it fail',
+    isQuick: true,
     catches: ['grants a lease without looking at the floor'],
     run(rig) {
       const { lease, deletion, check } = leaseBesideDeletion(rig);
@@ -343,6 +356,7 @@ const raceCases: readonly LifetimeCase[] = [
   },
   {
     title: 'LIF-10: an erasure at any step of a cut leaves no op, file or id',
+    isQuick: true,
     run: (rig) =>
       rig.atEachStep({
         // The erasure may remove a file before it is read back.

@@ -135,6 +135,7 @@ const recoverCases: readonly LifetimeCase[] = [
   },
   {
     title: 'LIF-10: a copy repeats an erasure at its start, once, also for the events in its queue',
+    isQuick: true,
     async run(rig) {
       await rig.push(2);
       const queued = eventAt(rig.time.now(), 'queued');
@@ -208,6 +209,7 @@ const recoverCases: readonly LifetimeCase[] = [
   },
   {
     title: 'LIF-10: an erasure after one restore is repeated on a longer copy of the older timeline',
+    isQuick: true,
     async run(rig) {
       await rig.push(1);
       await rig.retain({});
@@ -291,6 +293,7 @@ export const restoreCases: readonly LifetimeCase[] = [
   },
   {
     title: 'LIF-13: a reader is told after which seq its ops are lost, also when the jump is in the archive',
+    isQuick: true,
     async run(rig) {
       await rig.push(2);
       const restored = await restore(rig, await rig.place.copy());
@@ -313,6 +316,7 @@ export const restoreCases: readonly LifetimeCase[] = [
   },
   {
     title: 'LIF-15: neither a copy nor another log changes the archive, and the original stops when it is handed over',
+    isQuick: true,
     async run(rig) {
       await rig.push(10);
       await rig.retain(ARCHIVE);

@@ -170,6 +170,8 @@ export const idsOf = (count: number, prefix = 'op'): string[] => someOps(count, 
 
 export interface LifetimeCase {
   readonly title: string;
+  /** Whether `npm test` runs it on SQLite. The second step of the gate runs the others. */
+  readonly isQuick?: boolean;
   /** Wrong rules that make it fail. */
   readonly catches?: readonly string[];
   run(rig: Rig): Promise<void>;
