@@ -8,7 +8,15 @@ import { ProbesModule } from '../http/probes.ts';
 import 'reflect-metadata';
 import { faultResponse, json, send } from '../http/response.ts';
 import { type Access, type Authenticator, type Grant, refused } from './access.ts';
-import { assertStillAllowed, callerOf, guardOf, readCredentials, stillAllowed } from './guard.ts';
+import {
+  assertStillAllowed,
+  authWarningsFor,
+  callerOf,
+  guardOf,
+  onTable,
+  readCredentials,
+  stillAllowed,
+} from './guard.ts';
 import { createHttp } from '../http/http.ts';
 import { createLog } from '../telemetry/log.ts';
 import { Metrics } from '../telemetry/metrics.ts';
@@ -55,6 +63,7 @@ describe('guard', () => {
     reader: [{ actions: ['read'], tenants: '*', streams: ['a'] }],
     everywhere: [{ actions: ['read', 'write'], tenants: '*', streams: '*' }],
     observer: [{ actions: ['observe'], tenants: '*', streams: '*' }],
+    ofTenant: [{ actions: ['read', 'admin'], tenants: ['acme'], streams: '*' }],
     operator: [{ actions: ['read', 'write', 'admin'], tenants: '*', streams: '*' }],
   };
 
@@ -67,7 +76,7 @@ describe('guard', () => {
         : { kind: 'caller', caller: { name: token, grants, roles: [], claims: {} } };
     },
     async watch() {},
-    problems: () => [],
+    problems: () => [{ kind: 'unsafe', problem: 'any audience is accepted', fix: 'name one' }],
   };
 
   let app: NestFastifyApplication;
@@ -147,6 +156,7 @@ describe('guard', () => {
     expect((await ask('/metrics')).status).toBe(401);
     expect((await ask('/metrics', 'reader')).status).toBe(403);
     expect((await ask('/metrics', 'everywhere')).status).toBe(403);
+    expect((await ask('/metrics', 'ofTenant')).status).toBe(403);
     expect((await ask('/metrics', 'observer')).status).toBe(200);
     expect((await ask('/metrics', 'operator')).status).toBe(200);
   });
@@ -197,6 +207,32 @@ describe('guard', () => {
     ]);
   });
 
+  test('SEC-1: frequent checks do not postpone the next real one, and all of them get its result', async () => {
+    callers.passing = callers.reader!;
+    await ask('/streams/a/ops', 'passing');
+    delete callers.passing;
+    time.advance(999);
+    expect(await stillAllowed(last)).toBe(true);
+    time.advance(1);
+    expect(await Promise.all([stillAllowed(last), stillAllowed(last)])).toEqual([false, false]);
+    expect(await stillAllowed(last)).toBe(false);
+  });
+
+  test('SEC-1: a running request does not go on while its token cannot be verified', async () => {
+    await ask('/streams/a/ops', 'reader');
+    time.advance(1000);
+    jest.spyOn(authenticator, 'authenticate').mockRejectedValueOnce(new Fault('unavailable', 'cannot tell'));
+    await expect(stillAllowed(last)).rejects.toThrow('cannot tell');
+    await expect(assertStillAllowed(last)).rejects.toThrow('cannot tell');
+  });
+
+  test('SEC-1: only a caller that may observe everything learns what is wrong with authentication', async () => {
+    await ask('/streams/a/ops', 'everywhere');
+    expect(authWarningsFor(last)).toEqual([]);
+    await ask('/streams/a/ops', 'operator');
+    expect(authWarningsFor(last)).toEqual([{ problem: 'any audience is accepted', fix: 'name one' }]);
+  });
+
   const BROWSER = { 'user-agent': 'Mozilla/5.0 (X11)', 'accept-language': 'sv' };
 
   test.each([
@@ -212,6 +248,13 @@ describe('guard', () => {
     );
     expect(challenge).toBe(`Bearer realm="tidemark"${offered ? ', Basic realm="tidemark", charset="UTF-8"' : ''}`);
   });
+});
+
+test('PAR-8: a partition needs the permission on its table, which is not guessed if the layout cannot be read', async () => {
+  const need = { action: 'read', tenant: null, stream: 'acme.calls~1of2' } as const;
+  const tableOfPartition = jest.fn().mockResolvedValueOnce('acme.calls').mockRejectedValueOnce(new Error('away'));
+  expect(await onTable(need, { tableOfPartition })).toEqual({ action: 'read', tenant: 'acme', stream: 'acme.calls' });
+  await expect(onTable(need, { tableOfPartition })).rejects.toThrow('away');
 });
 
 describe('credentials', () => {
