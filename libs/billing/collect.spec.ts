@@ -1,0 +1,311 @@
+import { ManualTime } from '@tidemark/kernel/testing';
+import { type JsonObject, type QueryParameters, readJson } from '@tidemark/wire';
+import { collectFacts } from './collect.ts';
+import { RefusedQuery } from './error.ts';
+import type { InvoiceFacts } from './facts.ts';
+import { EMPTY_RANGE } from './period.ts';
+import type { UsageResult } from './result.ts';
+import type { FoldReader, RelayReader, Services } from './services.ts';
+import { factsOf, type Month } from './testing/facts.ts';
+
+type Body = UsageResult['body'];
+
+const FEBRUARY_ENDS_MS = Date.parse('2025-03-01');
+const only = (...customers: string[]): Month => ({ query: { where: JSON.stringify({ customer: customers }) } });
+
+/** Services whose state a test can change between any two calls. Each response takes a turn of the event loop. */
+class Site {
+  /** The names of the calls that have ended. */
+  readonly calls: string[] = [];
+  readonly queries: { parameters: QueryParameters; head: bigint | null }[] = [];
+  /** Runs before the response to each call, with the number of calls before it. */
+  beforeCall: (nth: number, name: string) => void = () => {};
+  readonly time = new ManualTime();
+  relayAheadMs = 0;
+  /** The events of each customer in any range. */
+  count = 1;
+  isReplacing = false;
+  watermark = { epoch: 1, revisions: { '(totals)': 1 }, void: [] as object[] };
+  ends: Record<string, object> = {};
+  letters: object[] = [];
+  changeBody: (parameters: QueryParameters) => Partial<Body> = () => ({});
+
+  /** Collects the facts of the last month, from January 2025 on. The earlier months are billed. */
+  collect(months: Month[] = [{}, {}], isDryRun = false): Promise<InvoiceFacts> {
+    const { job, ledger } = factsOf(...months);
+    return collectFacts(this.#services(), { ...job, isDryRun }, ledger);
+  }
+
+  #services(): Services {
+    const relay = this.#slow<RelayReader>({
+      fetchTime: () => this.time.now() + this.relayAheadMs,
+      waitForQueue() {},
+      listDeadLetters: () => this.letters,
+      fetchDeadLetter: () => 'denied',
+      fetchIntake: () => ({ has_rejects: false, former_dead_letters: 0, queue_losses: [], restores: [] }),
+      fetchEnds: (stream: string) => ({ head: 7, ...this.ends[stream] }),
+      isBeingReplaced: () => this.isReplacing,
+    });
+    const { waitForRebuild, ...fold } = this.#slow<FoldReader & { waitForRebuild(): Promise<void> }>({
+      query: (_: unknown, parameters: QueryParameters, head: bigint | null) => this.#query(parameters, head),
+      fetchWatermark: () => structuredClone(this.watermark),
+      waitForFold() {},
+      waitForRebuild() {},
+    });
+    return {
+      relay,
+      fold: { ...fold, watchRebuild: () => waitForRebuild },
+      clock: this.time,
+      sleeper: { sleep: async (ms) => this.time.advance(ms) },
+      withProgress: (work) => work(() => {}),
+    };
+  }
+
+  #slow<Reader>(responses: Record<string, (...args: never[]) => unknown>): Reader {
+    let isBusy = false;
+    const methods = Object.entries(responses).map(([name, respond]) => {
+      const call = async (...args: never[]) => {
+        if (isBusy) throw new Error(`${name} did not wait for the call before it`);
+        isBusy = true;
+        await new Promise(setImmediate);
+        isBusy = false;
+        this.beforeCall(this.calls.push(name) - 1, name);
+        return respond(...args);
+      };
+      return [name, call];
+    });
+    return Object.fromEntries(methods) as Reader;
+  }
+
+  #query(parameters: QueryParameters, head: bigint | null): UsageResult {
+    this.queries.push({ parameters, head });
+    const { from = '2000-01-01', to = '2999-01-01', where } = parameters;
+    const customers = ['acme', 'b', 'c'].filter((name) => where?.includes(`"${name}"`) ?? true);
+    const rows = customers.map((customer) => readJson(JSON.stringify({ customer, count: this.count })) as JsonObject);
+    const scope = { period: { field: 'time', zone: 'UTC', from: `${from}T00:00:00Z`, to: `${to}T00:00:00Z` } };
+    const body = { more: false, undated: 0, warnings: [], scope, columns: ['customer', 'count'] };
+    return { rows, body: { ...body, ...this.changeBody(parameters) }, warning: null };
+  }
+}
+
+function siteAt(nowMs = Date.parse('2025-06-01')): Site {
+  const site = new Site();
+  site.time.advance(nowMs - site.time.now());
+  return site;
+}
+
+/** The numbers of the calls of a run without changes. */
+async function listCalls(): Promise<number[]> {
+  const site = siteAt();
+  await site.collect();
+  return [...site.calls.keys()];
+}
+
+/** The distinct values that `Site.count` had in the queries that gave these facts. */
+function countsIn({ own, open, strays }: InvoiceFacts): number[] {
+  const ofRows = [own, ...open].flatMap(({ rows }) => rows.map(({ amounts }) => Number(amounts.count)));
+  const ofStrays = [strays.found.future, strays.found.before_2002, strays.history].map((sum) => Number(sum) / 3);
+  return [...new Set([...ofRows, ...ofStrays])];
+}
+
+const unlessChanged = (error: Error): null => {
+  expect(error.message).toContain('changed or rebuilt during this run');
+  return null;
+};
+
+describe('QRY-8: the wait', () => {
+  test('passes the queue, the dead letters, the head and the fold, and all later queries ask for that head', async () => {
+    const site = siteAt();
+    await site.collect();
+    expect(site.calls.slice(0, 9)).toEqual([
+      'fetchTime',
+      'query',
+      'waitForQueue',
+      'listDeadLetters',
+      'fetchIntake',
+      'fetchEnds',
+      'waitForFold',
+      'waitForRebuild',
+      'query',
+    ]);
+    expect(new Set(site.queries.slice(1).map(({ head }) => head))).toEqual(new Set([7n]));
+  });
+
+  test('lasts until the end of a period by arrival is a minute old, except in a draft of a running period', async () => {
+    const byArrival = () => ({ scope: { arrived_from: '2025-02-01T00:00:00Z' }, cutoff: '2025-03-01T00:00:00Z' });
+    for (const [startMs, queuedMs] of [
+      [FEBRUARY_ENDS_MS, FEBRUARY_ENDS_MS + 60_000],
+      [FEBRUARY_ENDS_MS - 1, FEBRUARY_ENDS_MS - 1],
+    ] as const) {
+      const site = siteAt(startMs);
+      site.changeBody = byArrival;
+      site.relayAheadMs = 30_000;
+      const times: number[] = [];
+      site.beforeCall = (_, name) => name === 'waitForQueue' && times.push(site.time.now());
+      await site.collect(undefined, true);
+      expect(times).toEqual([queuedMs]);
+    }
+  });
+
+  test('finds the dead letters of the table and of its rejects, back to the first open period', async () => {
+    const site = siteAt();
+    const letter = (id: number, table: string, time: string) => ({ id, table, arrived_at: time, parked_at: time });
+    site.letters = [
+      letter(1, 'calls', '2024-06-01T00:00:00Z'),
+      letter(2, 'calls', '2025-01-10T00:00:00Z'),
+      letter(3, 'calls_rejected', '2025-02-10T00:00:00Z'),
+      letter(4, 'other', '2025-02-10T00:00:00Z'),
+    ];
+    const found = async (...months: Month[]) => (await site.collect(months)).unstored.warnings;
+    const listing = (ids: string) => [{ cause: 'dead-letters', message: expect.stringContaining(`(${ids})`) }];
+    expect(await found({}, {})).toMatchObject(listing('2, 3'));
+    expect(await found({}, { closeBefore: '2025-02-01' })).toMatchObject(listing('3'));
+    const accepted = { unstored: { warnings: await found({}, {}) } };
+    expect(await found(accepted, { closeBefore: '2025-02-01' })).toEqual([]);
+  });
+});
+
+test.each([
+  ['this machine', FEBRUARY_ENDS_MS - 1, 1],
+  ['the relay', FEBRUARY_ENDS_MS, -1],
+])('INV-2: a period is not billed a millisecond before it ends by the clock of %s', async (_, nowMs, relayAheadMs) => {
+  const site = siteAt(nowMs);
+  site.relayAheadMs = relayAheadMs;
+  await expect(site.collect()).rejects.toMatchObject({ kind: 'usage', message: expect.stringMatching('not ended') });
+  site.time.advance(1);
+  expect((await site.collect()).nowMs).toBe(FEBRUARY_ENDS_MS);
+});
+
+describe('INV-3: at any call of a run,', () => {
+  test('a fault fails it', async () => {
+    for (const at of await listCalls()) {
+      const site = siteAt();
+      site.beforeCall = (nth) => {
+        if (nth === at) throw new Error('away');
+      };
+      await expect(site.collect()).rejects.toThrow(/^away$|^the wait for events has failed$/);
+    }
+  });
+
+  test.each<[string, Partial<Site['watermark']>]>([
+    ['a rebuild', { epoch: 2 }],
+    ['a new revision', { revisions: { '(totals)': 2 } }],
+    ['a void', { void: [{ where: '{}' }] }],
+  ])('%s fails it, or is in all its facts', async (_, change) => {
+    for (const at of await listCalls()) {
+      const site = siteAt();
+      site.beforeCall = (nth) => {
+        if (nth !== at) return;
+        Object.assign(site.watermark, change);
+        site.count = 2;
+      };
+      const facts = await site.collect().catch(unlessChanged);
+      if (facts !== null) expect([countsIn(facts), facts.watermark]).toEqual([[2], site.watermark]);
+    }
+  });
+
+  test('another zone fails it, unless the wait has covered the period in that zone', async () => {
+    const period = { field: 'time', zone: 'Asia/Tokyo', from: '2025-01-31T15:00:00Z', to: '2025-02-28T15:00:00Z' };
+    for (const at of await listCalls()) {
+      const site = siteAt();
+      site.beforeCall = (nth) => nth === at && (site.changeBody = () => ({ scope: { period } }));
+      const facts = await site.collect().catch(unlessChanged);
+      if (facts?.response.scope?.period?.zone !== period.zone) continue;
+      const firstQuery = site.calls.indexOf('query', at);
+      expect(site.calls.lastIndexOf('waitForQueue')).toBeGreaterThan(firstQuery);
+    }
+  });
+
+  test('a replacement may begin or end, and its partial counts are never billed', async () => {
+    const calls = await listCalls();
+    for (const begin of calls) {
+      for (const end of [...calls.slice(begin + 1), Infinity]) {
+        const site = siteAt();
+        site.beforeCall = (nth) => {
+          if (nth === begin) Object.assign(site, { isReplacing: true, count: 99 });
+          if (nth === end) Object.assign(site, { isReplacing: false, count: 2 });
+          // The rebuild that follows the erasure has ended by then.
+          if (nth === end) site.watermark.epoch++;
+        };
+        const facts = await site.collect().catch(unlessChanged);
+        if (facts?.isBeingReplaced === false) expect(countsIn(facts)).not.toContain(99);
+      }
+    }
+  });
+});
+
+test('INV-3: a replacement that ends during the queries fails them, even if the epoch stays', async () => {
+  const site = siteAt();
+  site.isReplacing = true;
+  site.beforeCall = () => (site.isReplacing = site.queries.length < 3);
+  expect((await site.collect()).isBeingReplaced).toBe(true);
+});
+
+test('INV-3: the erasures of a table include those of all its partitions', async () => {
+  const site = siteAt();
+  site.ends = {
+    '0.calls': { partitions: 2, erased_through: 1 },
+    '0.calls~1of2': { erased_through: 20 },
+    '0.calls~2of2': { erased_through: '9007199254741300' },
+  };
+  expect((await site.collect()).erasedThrough).toBe('9007199254741321');
+});
+
+describe('INV-1: earlier periods', () => {
+  const openOf = ({ open }: InvoiceFacts) => open.map(({ header }) => header.query.from);
+
+  test('are closed by the later bound of the last invoice and the job', async () => {
+    for (const [saved, given] of [
+      ['2025-02-01', undefined],
+      ['2025-02-01', '2024-01-01'],
+      ['2024-01-01', '2025-02-01'],
+    ] as const) {
+      const facts = await siteAt().collect([{}, { closeBefore: saved }, given ? { closeBefore: given } : {}]);
+      expect([facts.closeBefore, openOf(facts), facts.strays.start]).toEqual([
+        '2025-02-01',
+        ['2025-02-01'],
+        '2025-01-01',
+      ]);
+    }
+  });
+
+  test('keep their own filters, and count the usage that the filter before them or a later one selects', async () => {
+    const { open, own } = await siteAt().collect([only('acme'), only('b'), only('c'), only('b')]);
+    const usage = [...open, own].map(({ rows, leftOut }) => [
+      rows.map(({ period, keys }) => `${period} ${keys}`),
+      leftOut,
+    ]);
+    expect(usage).toEqual([
+      [['2025-01-01/2025-02-01 acme'], 2n],
+      [['2025-02-01/2025-03-01 b'], 2n],
+      [['2025-03-01/2025-04-01 c'], 1n],
+      [['2025-04-01/2025-05-01 b'], 1n],
+    ]);
+  });
+
+  test('are not skipped if the total cannot answer for them', async () => {
+    const site = siteAt();
+    site.changeBody = ({ from }) => {
+      if (from === '2025-01-01') throw new RefusedQuery('usage', 'from: not the start of a month');
+      return {};
+    };
+    await expect(site.collect()).rejects.toThrow(/not the start of a month.*--close-before 2025-02-01/);
+  });
+});
+
+test.each(['ungrouped', 'spellings'] as const)(
+  'INV-3: with a filter, the part of a warning of the cause %s that every period repeats is known',
+  async (cause) => {
+    const site = siteAt();
+    site.changeBody = ({ from }) => ({
+      warnings: [
+        { cause, count: from === EMPTY_RANGE.from ? 2 : 5, field: 'customer', message: '' },
+        { cause: 'mistyped', count: 1, message: '' },
+      ],
+    });
+    const { own, open } = await site.collect([only('acme'), only('acme')]);
+    for (const usage of [own, ...open])
+      expect(usage).toMatchObject({ warnings: [{ cause, count: 5n }, {}], timeless: [{ cause, count: 2n }] });
+    expect((await site.collect()).own.timeless).toEqual([]);
+  },
+);
