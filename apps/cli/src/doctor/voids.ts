@@ -33,6 +33,7 @@ async function checkTable(fold: Api, stream: string): Promise<Finding[]> {
   } catch (error) {
     if (!(error instanceof Problem)) throw error;
     const what = `the file of ${stream} is not deployed, and its voids were not compared: ${error.message}`;
-    return [{ level: 'note', area: 'tables', what, cure: 'deploy it before you bill' }];
+    const fix = 'deploy it before you bill, but only if it has every void, because it undoes those that it lacks';
+    return [{ level: 'note', area: 'tables', what, cure: fix }];
   }
 }

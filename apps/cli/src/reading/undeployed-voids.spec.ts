@@ -1,6 +1,9 @@
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { checkVoids } from '../doctor/voids.ts';
+import type { Api } from '../kit/api.ts';
 import { fileOf, type TablePlace, writeTable } from '../kit/table-files.ts';
+import { Problem } from '../kit/terminal.ts';
 import { BillingSite, usageTotal } from '../testing/billing-site.ts';
 import { findUndeployedVoids } from './undeployed-voids.ts';
 
@@ -45,6 +48,19 @@ test.each<[string, boolean, object, object]>([
 ])('%s is reported: %s', (_, isReported, file, mark) => {
   writeTable(place, { ...TABLE, ...file });
   expect(findUndeployedVoids(place, { revisions: { '(totals)': 1 }, ...mark }) !== null).toBe(isReported);
+});
+
+test('a file that lacks a void is deployed only on purpose', () => {
+  writeTable(place, TABLE);
+  expect(findUndeployedVoids(place, { revisions: { '(totals)': 1 }, void: [SHOWN] })?.fix).toMatch(
+    /^it lacks the void of .*"price":500}, whose events would count again, so get the current file; only if/,
+  );
+});
+
+test('doctor says what a file could undo if it cannot read the voids in effect', async () => {
+  writeTable(place, TABLE);
+  const fold = { request: () => Promise.reject(new Problem('no permission')) } as unknown as Api;
+  expect(await checkVoids(fold, {})).toMatchObject([{ cure: expect.stringContaining('undoes those that it lacks') }]);
 });
 
 test('an absent or invalid file is not compared', () => {

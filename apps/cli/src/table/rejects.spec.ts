@@ -88,6 +88,12 @@ test('print keeps the rejects of each confined caller apart, so that an import c
   expect(await print(rejects, '--where {"n":1}')).toEqual({ code: 0, stdout: '{"n":1}\n', stderr: like(/out 2 rec/) });
 });
 
+test('print names every confined caller', async () => {
+  const callers = Array.from({ length: 12 }, (_, at) => `org${at}`);
+  const rejects = callers.map((caller) => JSON.stringify({ ...JSON.parse(aReject('{"n":1}')), caller }));
+  expect((await print(rejects)).stderr).toContain(`the rejects of ${callers.join(', ')}, `);
+});
+
 test('print fails for a mistyped table, whose empty output would look like success', async () => {
   expect(await print([], '', { head: 0, floor: 0 })).toMatchObject({ code: 5, stdout: '' });
 });
