@@ -1,5 +1,6 @@
 // What has happened to the billed total between two invoices.
 import { isDeepStrictEqual } from 'node:util';
+import { parseDefinition } from './definition.ts';
 import type { InvoiceHeader } from './file.ts';
 import type { Warning } from './result.ts';
 
@@ -24,6 +25,12 @@ export function areCountsOutdated(header: InvoiceHeader, last: InvoiceHeader, un
     (hasOtherDefinition(header, last) ?? header.query.total !== last.query.total) ||
     unstored.some(({ cause }) => cause === 'restores')
   );
+}
+
+/** Whether the billed total selects other events. Returns false if 0.5.0 saved one of the invoices. */
+export function hasOtherWhere({ definition: a }: InvoiceHeader, { definition: b }: InvoiceHeader): boolean {
+  if (a.total === undefined || b.total === undefined) return false;
+  return parseDefinition(a.total).where !== parseDefinition(b.total).where;
 }
 
 const hasOtherVoids = (a: InvoiceHeader, b: InvoiceHeader): boolean =>

@@ -49,6 +49,11 @@ describe('INV-3: the verdict', () => {
     ['a declared free tier', [FREE_TIER, { ...FREE_TIER, accept: 'ungrouped.customer' }]],
     ['a free tier that is accepted by its cause', [{ ...FREE_TIER, accept: 'ungrouped=14' }]],
     ['an optional amount', [{ ...NO_PRICE, accept: 'missing.price' }]],
+    ['a value that is rightly left out', [{ warnings: [flaw('mistyped', 2, 'error')], accept: 'mistyped.error' }]],
+    [
+      'a mistyped value that is accepted by its cause',
+      [{ warnings: [flaw('mistyped', 2, 'a')], accept: 'mistyped=2' }],
+    ],
     ['an accepted flaw', [NO_PRICE, HONEST]],
     ['an accepted flaw of a folder of 0.5.0', [{ ...NO_PRICE, ...OLD_WORKER }, REVISED]],
     ['accepted undated events', [undated(5), { ...undated(5), ...REVISED }]],

@@ -1,6 +1,7 @@
 export { judge, parseAccepted, type InvoiceVerdict } from './accept.ts';
 export { collectFacts } from './collect.ts';
 export { decideInvoice, INVOICE_CAUSES } from './decide.ts';
+export { parseDefinition } from './definition.ts';
 export { RefusedQuery } from './error.ts';
 export type { InvoiceJob } from './facts.ts';
 export {

@@ -25,7 +25,7 @@ test.each([
   ['a saved month with another filter', monthly(2, { where: undefined }), false, refused(/--where/, 2)],
   ['a saved month with another total', monthly(1, { total: 't' }), false, refused(/another total/, 1)],
   ['--first for a later month', monthly(3), true, refused(/leave out --first/, 3)],
-  ['a gap', monthly(4), false, refused(/gap/, 3)],
+  ['a gap', monthly(4), false, refused(/gap. If you have charged .* only the difference/, 3)],
   ['an overlap', monthly(2, { to: '2026-04-01' }), false, refused(/too early/, 3)],
   ['an instant after a date', monthly(3, { from: '2026-03-01T00:00Z' }), false, refused(/only one zone/, 3)],
   ['another tenant', monthly(3, { tenant: '1' }), false, refused(/tenant 0/, 3)],
@@ -39,6 +39,15 @@ test.each([
 test('INV-2: an empty folder needs --first', () => {
   expect(findPosition([], monthly(1), false)).toEqual({ ...refused(/no invoice/, 1), isFirst: true });
   expect(findPosition([], monthly(1), true)).toEqual({ kind: 'next' });
+});
+
+test('INV-2: other rows need a new folder that begins with the open periods', () => {
+  const closed = headers.map((header) => ({ ...header, close_before: '2026-02-01' }));
+  const query = monthly(3, { by: 'customer,plan' });
+  expect(findPosition(headers, query, false)).toEqual(refused(/--first --from 2026-01-01 --to 2026-03-01,/, 3));
+  expect(findPosition(closed, query, false)).toEqual(refused(/--first --from 2026-02-01 --to 2026-03-01,/, 3));
+  const withoutBy = [{ number: 1, query: monthly(1, { by: undefined }) }];
+  expect(findPosition(withoutBy, query, false)).toMatchObject({ why: expect.stringContaining('Move to a new folder') });
 });
 
 test('by and distinct come from the folder, but where does not', () => {

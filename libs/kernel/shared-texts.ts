@@ -43,9 +43,18 @@ export const REIMPORT_FIX =
 /** The advice wherever dead letters are reported. Ingest still knows their ids, and a drop deletes the only copy. */
 export const DEAD_LETTERS_FIX = 'replay them; if that fails, send each again with a new id before you drop it';
 
+/** The manual's steps for replacing stored events. */
+export const REPLACE_STEPS = '"Replace flawed events" in docs/corrections.md';
+
+/** Follows the advice to send events again. A void that came first would lose them if the sending failed. */
+export const THEN_VOID: string = `and then void the originals (${REPLACE_STEPS})`;
+
 /** The advice of fold-worker and invoice for events that do not say who pays. */
-export const UNGROUPED_FIX =
-  'void such events, and send them again with that field and a new id; do not bill the group that lacks it';
+export const UNGROUPED_FIX: string = `resend them with that field and new ids, ${THEN_VOID}; do not bill their row`;
+
+/** The advice of fold-worker and import for a value that a total's `where` misses only for its type. */
+export const MISTYPED_FIX =
+  'list both spellings in "where", as in [true,"t"] or [null,""], or see "mistyped" in docs/invoices.md';
 
 /** The advice of relay and fold-worker for a split table whose file asks for an order. */
 export const SPLIT_FOR_GOOD =

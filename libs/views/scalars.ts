@@ -26,6 +26,28 @@ export function retyped(value: JsonValue): Scalar | null {
 }
 
 /**
+ * Returns what the value may stand for in other types. Unlike `retyped`, it also knows how exports spell null, booleans
+ * and numbers with an exponent, which no index could look up.
+ */
+export function readInOtherTypes(value: JsonValue): JsonValue[] {
+  const exact = retyped(value);
+  const readings = exact === null ? [] : [exact];
+  const text = value instanceof JsonNumber ? value.text : value;
+  if (typeof text !== 'string') return readings;
+  const bare = text.trim();
+  if (/^(|NULL|null|\\N)$/.test(bare)) return [null];
+  if (/^-?(0|[1-9]\d*)(\.\d+)?e[+-]?\d+$/i.test(bare)) return [...readings, new JsonNumber(bare)];
+  const flag = readBoolean(bare);
+  return flag === null ? readings : [...readings, flag];
+}
+
+/** Reads a boolean as databases and spreadsheets write it. Returns null for any other text. */
+export function readBoolean(text: string): boolean | null {
+  if (/^(true|t|yes|y|1)$/i.test(text)) return true;
+  return /^(false|f|no|n|0)$/i.test(text) ? false : null;
+}
+
+/**
  * Numbers are compared exactly, however long they are. Returns null for values of different types, which are neither
  * equal nor ordered.
  */

@@ -28,7 +28,7 @@ export function printVerdict({ warnings, failure }: InvoiceVerdict, origin: Orig
     const command = warning.isAccepted ? null : eventsCommand(warning, origin);
     if (command !== null) complain(`  list them with: ${command}`);
     if (command !== null && VOIDED_BY_FLAW.has(warning.cause))
-      complain('  that also says how to replace them all with a void and an import');
+      complain('  that also says how to replace them all with an import and a void');
     if (!warning.isAccepted) suggestRecovery(warning, origin);
   }
   if (failure === null) return null;

@@ -75,7 +75,7 @@ export class Matches {
     for (const [field, count] of this.#mistyped)
       lines.push(
         `warning: ${count} events stay counted only because ${JSON.stringify(field)} has another type there, ` +
-          'such as "7" for 7: void them with a filter of that type',
+          'such as "7" for 7 or "" for null: if you meant them too, void them with a filter of that type',
       );
     return lines;
   }

@@ -1,11 +1,13 @@
 import { type Servers, startServers } from '../testing/servers.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { createStore, settingsOf } from '../testing/stores.ts';
-import { BilledSite, parseLines } from './billed-site.ts';
+import { BilledSite, centsOf, parseLines } from './billed-site.ts';
+import { CHANGE_REPAIRS } from './change-repairs.ts';
 import { FEBRUARY, JANUARY, MARCH, REPAIRS } from './repairs.ts';
 
 type Row = BilledSite['billed'][number];
 
+const ROWS = [...REPAIRS, ...CHANGE_REPAIRS];
 const SAVED = { code: 0, stdout: expect.any(String), stderr: expect.stringContaining('saved as') };
 
 let servers: Servers;
@@ -18,18 +20,18 @@ beforeAll(async () => {
 afterAll(() => servers.stop());
 
 // The rows run concurrently, because retention waits a minute before its first deletion.
-test.concurrent.each(REPAIRS.map((repair) => [repair.title, repair] as const))(
+test.concurrent.each(ROWS.map((repair) => [repair.title, repair] as const))(
   'INV-3: the advice for %s ends with right invoices',
   async (_title, repair) => {
-    const { store = 'sqlite', cause, message, early = [], options = [], accept, latest } = repair;
+    const { store = 'sqlite', cause, message, early = [], options = [], accept, latest, ofOtherTotals = [] } = repair;
     await using site = new BilledSite(servers);
-    site.set({ ...settingsOf(store, servers), TIDEMARK_NATS_PREFIX: `advice${REPAIRS.indexOf(repair)}` });
+    site.set({ ...settingsOf(store, servers), TIDEMARK_NATS_PREFIX: `advice${ROWS.indexOf(repair)}` });
     await createStore(site, store);
     site.define({});
     await repair.prepare?.(site);
     await site.start();
     await site.send(JANUARY, FEBRUARY, ...early);
-    expect(await site.bill(1, ['--first'])).toEqual(SAVED);
+    expect(await (repair.begin?.(site) ?? site.bill(1, ['--first']))).toEqual(SAVED);
 
     const output = await repair.damage(site);
     let advice = typeof output === 'string' ? output : '';
@@ -48,12 +50,12 @@ test.concurrent.each(REPAIRS.map((repair) => [repair.title, repair] as const))(
     expect(await site.bill(3, options)).toEqual(SAVED);
 
     const calls = [JANUARY, FEBRUARY, MARCH, ...repair.usage];
-    const usage = addUp(calls.map(({ customer, cents }) => ({ customer, count: 1, sum: { cents } })));
-    expect(addUp(site.billed)).toEqual(usage);
+    const due = [...calls, ...ofOtherTotals].map(({ customer, cents }) => ({ customer, count: 1, sum: { cents } }));
+    expect(addUp(site.billed)).toEqual(addUp(due));
     if (latest) expect(parseLines(february.stdout)).toMatchObject([{ latest }]);
     // An amount outside the three months would be billed by a later invoice, or by another total.
     const whole = await site.tidemark('query', 'calls', 'usage', '--json');
-    expect(JSON.parse(whole).sum.cents).toBe(calls.reduce((sum, { cents }) => sum + cents, 0));
+    expect(centsOf(JSON.parse(whole).sum)).toBe(calls.reduce((sum, { cents }) => sum + cents, 0));
   },
 );
 
@@ -61,7 +63,7 @@ function addUp(rows: readonly Row[]): Record<string, { count: number; cents: num
   const sums: Record<string, { count: number; cents: number }> = {};
   for (const { customer, count, sum } of rows) {
     const earlier = sums[customer] ?? { count: 0, cents: 0 };
-    sums[customer] = { count: earlier.count + count, cents: earlier.cents + (sum.cents ?? 0) };
+    sums[customer] = { count: earlier.count + count, cents: earlier.cents + centsOf(sum) };
   }
   return sums;
 }

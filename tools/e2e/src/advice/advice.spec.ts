@@ -3,10 +3,11 @@ import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { INVOICE_CAUSES } from '@tidemark/billing';
 import { root } from '../testing/root.ts';
+import { CHANGE_REPAIRS } from './change-repairs.ts';
 import { DELIVERY_REPAIRS } from './delivery-repairs.ts';
 import { REPAIRS, TESTED_ELSEWHERE } from './repairs.ts';
 
-const ROWS = [...REPAIRS, ...DELIVERY_REPAIRS];
+const ROWS = [...REPAIRS, ...CHANGE_REPAIRS, ...DELIVERY_REPAIRS];
 
 const readUnwrapped = (file: string): string => readFileSync(path.join(root, file), 'utf8').replaceAll(/\s+/g, ' ');
 

@@ -12,9 +12,14 @@ export interface Call {
   readonly [field: string]: unknown;
 }
 
+type Sums = Readonly<Record<string, number | null>>;
+
 export type Outcome = Awaited<ReturnType<Deployment['run']>>;
 
 export const USAGE = { by: ['customer', { field: 'time', every: 'day' }], sum: ['cents'] };
+
+/** Adds up all amounts, because a renamed one is in two fields. */
+export const centsOf = (sums: Sums): number => Object.values(sums).reduce<number>((a, b) => a + (b ?? 0), 0);
 
 export function parseLines<T>(text: string): T[] {
   const lines = text.split('\n').filter((line) => line !== '');
@@ -24,9 +29,11 @@ export function parseLines<T>(text: string): T[] {
 /** A deployment that bills the table `calls`, with the steps that a sender or an operator can take. */
 export class BilledSite extends Deployment {
   /** The rows of all saved invoices. */
-  readonly billed: { customer: string; count: number; sum: { cents: number | null }; latest?: object }[] = [];
+  readonly billed: { customer: string; count: number; sum: Sums; latest?: object }[] = [];
   /** The `--by` of the invoices. */
   by = 'customer';
+  /** The folder of the invoices. */
+  invoices = 'invoices';
   #table: Record<string, unknown> = { id_field: 'event_id', require_id: true, revision: 0, totals: { usage: USAGE } };
 
   constructor(servers: Servers | null) {
@@ -73,6 +80,10 @@ export class BilledSite extends Deployment {
     return this.run('ingest', file, '--table=calls', ...options);
   }
 
+  importCsv(...lines: string[]): Promise<Outcome> {
+    return this.run('ingest', this.write('import.csv', `${lines.join('\n')}\n`), '--table=calls', '--strict');
+  }
+
   async eraseAndImport(events: readonly object[]): Promise<void> {
     await this.tidemark('erase', 'calls', '--yes');
     expect(await this.import(events)).toMatchObject({ code: 0 });
@@ -109,19 +120,19 @@ export class BilledSite extends Deployment {
   }
 
   /** Bills a month of 2025. */
-  async bill(month: number, options: readonly string[] = [], folder = 'invoices'): Promise<Outcome> {
-    const period = `--month=2025-0${month}`;
-    const outcome = await this.run(
-      'invoice',
-      'calls',
-      'usage',
-      folder,
-      `--by=${this.by}`,
-      period,
-      '--json',
-      ...options,
-    );
+  bill(month: number, options: readonly string[] = [], folder: string = this.invoices): Promise<Outcome> {
+    return this.invoice('usage', folder, `--month=2025-0${month}`, ...options);
+  }
+
+  async invoice(total: string, folder: string, ...options: string[]): Promise<Outcome> {
+    const outcome = await this.run('invoice', 'calls', total, folder, `--by=${this.by}`, '--json', ...options);
     this.billed.push(...parseLines<BilledSite['billed'][number]>(outcome.stdout));
     return outcome;
+  }
+
+  /** Subtracts rows that were charged, so that an invoice which repeats them charges only the difference. */
+  credit(rows: BilledSite['billed']): void {
+    for (const { customer, count, sum } of [...rows])
+      this.billed.push({ customer, count: -count, sum: { cents: -centsOf(sum) } });
   }
 }

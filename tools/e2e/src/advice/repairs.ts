@@ -1,4 +1,5 @@
 // Each repair begins with a billed January and an unbilled February. It does some damage, and follows the advice.
+import { randomUUID } from 'node:crypto';
 import { cpSync, readdirSync, rmSync } from 'node:fs';
 import { UpdateItemCommand } from '@aws-sdk/client-dynamodb';
 import { createUnpackedLog } from '@tidemark/op-store/sqlite/testing';
@@ -6,7 +7,7 @@ import { THIRD_RELEASE } from '@tidemark/tools-services';
 import type { Store } from '../model/model.ts';
 import { untilPasses } from '../testing/deployment.ts';
 import { buildRelease, current } from '../testing/release.ts';
-import { BilledSite, type Call, parseLines, USAGE } from './billed-site.ts';
+import { BilledSite, type Call, type Outcome, parseLines, USAGE } from './billed-site.ts';
 
 export interface Repair {
   readonly title: string;
@@ -21,6 +22,8 @@ export interface Repair {
   prepare?(site: BilledSite): unknown;
   /** Events that are sent before January is billed. They count only if `usage` has them too. */
   readonly early?: readonly Call[];
+  /** Bills the time until February, in place of one invoice for January. */
+  begin?(site: BilledSite): Promise<Outcome>;
   damage(site: BilledSite): Promise<unknown>;
   /** Options of the invoice that fails. */
   readonly failingOptions?: readonly string[];
@@ -30,6 +33,8 @@ export interface Repair {
   readonly accept?: string;
   /** What must be billed beside the three events of every repair. */
   readonly usage: readonly Call[];
+  /** What must be billed too, from another total than `usage`. */
+  readonly ofOtherTotals?: readonly Call[];
   /** The `latest` of February's row. */
   readonly latest?: object;
 }
@@ -42,7 +47,7 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, readonly [file: string, t
 };
 
 /** The amounts are powers of ten, so a wrong sum shows which event is missing or doubled. */
-function call(id: string, month: number, cents: number, fields: object = {}): Call {
+export function call(id: string, month: number, cents: number, fields: object = {}): Call {
   return { event_id: id, customer: 'acme', time: `2025-0${month}-10`, cents, ...fields };
 }
 
@@ -67,8 +72,8 @@ function flawed(cause: string, title: string, flaw: object, message: RegExp): Re
     manual: REPLACE_FLAWED,
     damage: (site) => site.send({ ...EXTRA, ...flaw }),
     async follow(site) {
-      await site.voidEvents({ event_id: [EXTRA.event_id] });
       await site.send(RESENT);
+      await site.voidEvents({ event_id: [EXTRA.event_id] });
     },
     usage: [RESENT],
   };
@@ -81,7 +86,7 @@ function lacking(cause: string, field: string, values: readonly unknown[]): Repa
   return {
     title: `calls without ${field} among other events`,
     cause,
-    message: /how to replace them all with a void and an import/,
+    message: /how to replace them all with an import and a void/,
     manual: REPLACE_FLAWED,
     prepare: (site) => site.define({ totals }),
     damage(site) {
@@ -89,25 +94,104 @@ function lacking(cause: string, field: string, values: readonly unknown[]): Repa
       return site.send(login, ...calls.map((sound, at) => ({ ...sound, [field]: values[at] })));
     },
     async follow(site) {
-      const failed = await site.bill(2);
-      const listed = await site.paste(failed, 'list them with');
-      expect(await site.paste(listed, 'void them with', '--yes')).toMatchObject({ code: 0 });
+      const listed = await listFlawed(site);
       const ids = parseLines<Call>(listed.stdout).map(({ event_id }) => event_id);
       await site.import(ids.map((id) => ({ ...calls.find(({ event_id }) => event_id === id), event_id: `${id}-2` })));
+      expect(await site.paste(listed, 'void them with', '--yes')).toMatchObject({ code: 0 });
       expect(JSON.parse(await site.tidemark('query', 'calls', 'logins', '--wait', '--json'))).toEqual({ count: 1 });
     },
     usage: calls,
   };
 }
 
+/** Runs the command that February's invoice prints below its warning. */
+async function listFlawed(site: BilledSite): Promise<Outcome> {
+  const listed = await site.paste(await site.bill(2), 'list them with');
+  expect(listed.stderr).toMatch(/import them corrected and with new ids, and void them once that has succeeded/);
+  return listed;
+}
+
+/** Runs a void with a filter of the user's own, and the `--arrived-to` that the list has printed. */
+async function voidByHand(site: BilledSite, { stderr }: Outcome, where: object): Promise<void> {
+  const [, arrivedTo] = /spare the corrected ones with --arrived-to (\S+)/.exec(stderr) ?? [];
+  const options = [`--where=${JSON.stringify(where)}`, `--arrived-to=${arrivedTo}`, '--reason=replaced', '--yes'];
+  await site.tidemark('table', 'void', 'calls', ...options);
+}
+
+/** A list of their ids is too long for a void. */
+const BATCH = Array.from({ length: 600 }, () => call(randomUUID(), 2, 1000, { model: 'batch' }));
+const SNAPSHOT = call('snapshot', 2, 1000, { time: '2025-02-11' });
+/** In Berlin, the first is of February and the second of March. */
+const AT_MIDNIGHT = [
+  call('first', 2, 1000, { time: '2025-01-31T23:30:00Z' }),
+  call('second', 3, 10_000, { time: '2025-02-28T23:30:00Z' }),
+] as const;
+
+export const usageIn = (zone: string): object => ({
+  ...USAGE,
+  by: ['customer', { field: 'time', every: 'day', zone }],
+});
+
 const OF_EVENTS: readonly Repair[] = [
-  flawed('undated', 'an unreadable time', { time: 'soon' }, /void such events, and send them again .* new id/),
-  lacking('undated', 'time', [undefined, null]),
+  flawed('undated', 'an unreadable time', { time: 'soon' }, /send such events again .* new id, and then void/),
+  lacking('undated', 'time', [undefined, null, '']),
   lacking('ungrouped', 'customer', [undefined, null, '']),
   lacking('missing', 'cents', [undefined, null]),
   flawed('unreadable', 'an unreadable amount', { cents: '10,00' }, /"cents" is not a number/),
-  flawed('misdated', 'a date far ahead', { time: '2099-01-01' }, /void such events, and send them again .* new id/),
-  flawed('misdated', 'a date before the first period', { time: '2024-02-10' }, /void them, and resend them/),
+  flawed('misdated', 'a date far ahead', { time: '2099-01-01' }, /send such events again .* new id, and then void/),
+  flawed(
+    'misdated',
+    'a date before the first period',
+    { time: '2024-02-10' },
+    /resend them with new ids, and then void/,
+  ),
+  {
+    title: 'a daily snapshot without its amount',
+    cause: 'missing',
+    manual: ['corrections.md', 'If the id contains the day, add a time without an offset'],
+    prepare: (site) => site.define({ id_field: ['customer', 'time'] }),
+    damage: (site) => site.send({ ...SNAPSHOT, cents: null }),
+    async follow(site) {
+      const listed = await listFlawed(site);
+      expect(await site.import([SNAPSHOT])).toMatchObject({ code: 1 });
+      expect(await site.import([{ ...SNAPSHOT, time: '2025-02-11T12:00:00' }])).toMatchObject({ code: 0 });
+      expect(await site.paste(listed, 'void them with', '--yes')).toMatchObject({ code: 0 });
+    },
+    usage: [SNAPSHOT],
+  },
+  {
+    title: '600 unreadable amounts, whose void also matches the corrected events',
+    cause: 'unreadable',
+    manual: ['corrections.md', '**Give it an `--arrived-to` from before step 2, such as the printed one**'],
+    damage: (site) => site.import(BATCH.map((sound) => ({ ...sound, cents: '1000,00' }))),
+    async follow(site) {
+      const listed = await listFlawed(site);
+      const flawedCalls = parseLines<Call>(listed.stdout);
+      await site.import(flawedCalls.map((old) => ({ ...old, event_id: `${old.event_id}-2`, cents: 1000 })));
+      await voidByHand(site, listed, { model: 'batch' });
+    },
+    usage: BATCH,
+  },
+  {
+    title: 'a void by hand in a total with a zone',
+    cause: 'unreadable',
+    manual: ['corrections.md', '**If the total has a zone, replace each `Z` by its offset on that day**'],
+    prepare: (site) => site.define({ totals: { usage: usageIn('Europe/Berlin') } }),
+    damage: (site) => site.send(...AT_MIDNIGHT.toReversed().map((sound) => ({ ...sound, cents: 'n/a' }))),
+    async follow(site) {
+      const [first, second] = AT_MIDNIGHT;
+      const listed = await listFlawed(site);
+      await site.import([{ ...first, event_id: 'first-2' }]);
+      const time = { from: '2025-02-01T00:00+01:00', to: '2025-03-01T00:00+01:00' };
+      await voidByHand(site, listed, { cents: ['n/a'], time });
+      // The void has spared the event of March, so that month still reports it.
+      const march = await site.run('query', 'calls', 'usage', '--from=2025-03-01', '--strict');
+      expect(march).toMatchObject({ code: 1, stderr: expect.stringContaining('--accept unreadable=1') });
+      await site.import([{ ...second, event_id: 'second-2' }]);
+      await site.voidEvents({ event_id: second.event_id });
+    },
+    usage: AT_MIDNIGHT,
+  },
   {
     title: 'flawed events that cannot be voided',
     cause: 'missing',
@@ -125,8 +209,8 @@ const OF_EVENTS: readonly Repair[] = [
   {
     title: 'a tie between partitions',
     cause: 'ties',
-    message: /void the event with the right amount, send it again with a new id/,
-    manual: ['invoices.md', 'void that event and resend it with a new id'],
+    message: /send the event with the right amount again with a new id, then void the original/,
+    manual: ['invoices.md', '[replace](corrections.md#replace-flawed-events) that event'],
     prepare: (site) => site.define({ partitions: 2, totals: { usage: { ...USAGE, latest: ['seats'] } } }),
     damage: (site) => site.send(...tiedCalls()),
     async follow(site) {
@@ -172,28 +256,97 @@ const OF_EVENTS: readonly Repair[] = [
   {
     title: 'a refund that the filter of the total leaves out',
     cause: null,
-    manual: ['guarantees.md', 'and send any remaining amount with a new id'],
+    manual: ['guarantees.md', 'Send any remaining amount with a new id, and then'],
     prepare: (site) => site.define({ totals: { usage: { ...USAGE, where: { cents: { gt: 0 } } } } }),
     damage: (site) => site.send(EXTRA, call('refund', 2, -400)),
     async follow(site) {
-      await site.voidEvents({ event_id: EXTRA.event_id });
       await site.send({ ...RESENT, cents: 600 });
+      await site.voidEvents({ event_id: EXTRA.event_id });
     },
     usage: [{ ...RESENT, cents: 600 }],
   },
 ];
 
-const OF_DEFINITIONS: readonly Repair[] = [
-  {
-    title: 'an amount as text in a filtered total',
+const filteredBy = (where: object): object => ({ totals: { usage: { ...USAGE, where } } });
+
+/** An export has `cell` for one of the `listed` values. Its second row is rightly left out, and causes no warning. */
+function misspelt(title: string, listed: readonly unknown[], cell: string, otherCell: string): Repair {
+  return {
+    title,
+    cause: 'mistyped',
+    message: /left out 1 event only because "flag" has another type.*list both spellings/,
+    prepare: (site) => site.define(filteredBy({ flag: listed })),
+    async damage(site) {
+      const rows = [`extra,acme,2025-02-10,1000,${cell}`, `other,acme,2025-02-10,10000,${otherCell}`];
+      const imported = await site.importCsv('event_id,customer,time,cents,flag', ...rows);
+      expect(imported.stderr).toMatch(/csv:2: warning: .*"flag" has another type.*list both spellings.*\(1 record\)/);
+    },
+    follow: (site) => site.redefine(filteredBy({ flag: [...listed, cell] })),
+    usage: [EXTRA],
+  };
+}
+
+const REPLACE_MISTYPED = ['invoices.md', 'For a range, or if ops were deleted, [replace the events]'] as const;
+
+function outsideRange(title: string, cents: string): Repair {
+  return {
+    title,
     cause: 'mistyped',
     message: /only because "cents" has another type/,
-    manual: ['invoices.md', "Change the total's `where` so that it matches them"],
-    prepare: (site) => site.define({ totals: { usage: { ...USAGE, where: { cents: { gt: 0 } } } } }),
-    damage: (site) => site.send({ ...EXTRA, cents: '1000' }),
-    follow: (site) => site.redefine({ totals: { usage: USAGE } }),
-    usage: [EXTRA],
+    manual: REPLACE_MISTYPED,
+    prepare: (site) => site.define(filteredBy({ cents: { gt: 0 } })),
+    damage: (site) => site.send({ ...EXTRA, cents }),
+    async follow(site) {
+      const listed = await listFlawed(site);
+      await site.import([RESENT]);
+      await voidByHand(site, listed, { cents: [cents] });
+    },
+    usage: [RESENT],
+  };
+}
+
+const OF_FILTERS: readonly Repair[] = [
+  misspelt('a mistyped boolean', [true, null], 't', 'f'),
+  misspelt('a mistyped empty cell', [null], '', 'timeout'),
+  misspelt('a mistyped NULL', [null], 'NULL', 'NA'),
+  outsideRange('a mistyped amount in a range', '1000'),
+  outsideRange('a mistyped amount with an exponent in a range', '1e+03'),
+  {
+    title: 'a mistyped boolean in a table with deleted ops',
+    cause: 'mistyped',
+    manual: REPLACE_MISTYPED,
+    prepare(site) {
+      site.enableRetention();
+      site.define(filteredBy({ flag: [true, null] }));
+    },
+    async damage(site) {
+      await site.send({ ...EXTRA, flag: 'TRUE' }, { ...MISTAKE, flag: 'FALSE' });
+      await site.deleteOps('0.calls');
+    },
+    async follow(site) {
+      const listed = await site.paste(await site.bill(2), 'list them with');
+      expect(listed.stderr).toMatch(/tidemark documents with --records lists the events/);
+      const records = await site.tidemark('documents', '0.calls', '--records', '--where={"flag":"TRUE"}');
+      await site.import(
+        parseLines<Call>(records).map((old) => ({ ...old, event_id: `${old.event_id}-2`, flag: true })),
+      );
+    },
+    accept: 'mistyped.flag=1',
+    usage: [RESENT],
   },
+  {
+    title: 'a mistyped value that is rightly left out',
+    cause: 'mistyped',
+    message: /always accept it without a count, as in mistyped.flag/,
+    prepare: (site) => site.define(filteredBy({ flag: [null] })),
+    damage: (site) => site.send({ ...EXTRA, flag: '' }),
+    follow: (site) => site.send({ ...MISTAKE, flag: '' }),
+    options: ['--accept=mistyped.flag'],
+    usage: [],
+  },
+];
+
+const OF_DEFINITIONS: readonly Repair[] = [
   {
     title: 'a void that ends in the future',
     cause: 'definition',
@@ -245,10 +398,7 @@ const OF_DEFINITIONS: readonly Repair[] = [
     cause: 'changed',
     message: /to bill them once, leave out --close-before/,
     early: [{ ...EXTRA, time: '2025-01-31T23:30:00Z' }],
-    damage(site) {
-      const by = ['customer', { field: 'time', every: 'day', zone: 'Europe/Berlin' }];
-      return site.redefine({ totals: { usage: { ...USAGE, by } } });
-    },
+    damage: (site) => site.redefine({ totals: { usage: usageIn('Europe/Berlin') } }),
     failingOptions: ['--close-before=2025-02-01'],
     accept: 'changed=1',
     usage: [EXTRA],
@@ -574,7 +724,13 @@ const OF_ERASURES: readonly Repair[] = [
   },
 ];
 
-export const REPAIRS: readonly Repair[] = [...OF_EVENTS, ...OF_DEFINITIONS, ...OF_UNSTORED, ...OF_ERASURES];
+export const REPAIRS: readonly Repair[] = [
+  ...OF_EVENTS,
+  ...OF_FILTERS,
+  ...OF_DEFINITIONS,
+  ...OF_UNSTORED,
+  ...OF_ERASURES,
+];
 
 /** Enough events of one time to reach both partitions. The first has the right number of seats. */
 function tiedCalls(): Call[] {

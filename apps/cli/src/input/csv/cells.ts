@@ -1,3 +1,4 @@
+import { readBoolean } from '@tidemark/views';
 import { JsonObject, readJson, writeJson } from '@tidemark/wire';
 import type { Unreadable } from '../input.ts';
 import { bytesOf, textOf, trimmed } from './rows.ts';
@@ -81,8 +82,8 @@ function whyNoNumber(cell: string, decimal: DecimalNotation): string {
 
 function otherOf(cell: string, type: CellType): CellValue {
   if (type === 'json') return jsonOf(cell);
-  if (/^(true|t|yes|y|1)$/i.test(cell)) return { json: 'true' };
-  return /^(false|f|no|n|0)$/i.test(cell) ? { json: 'false' } : { error: 'is neither true nor false' };
+  const flag = readBoolean(cell);
+  return flag === null ? { error: 'is neither true nor false' } : { json: String(flag) };
 }
 
 /** Bytes that are not UTF-8 stay as they are, and fail with their record. */
