@@ -1,4 +1,4 @@
-import { listenForMetrics } from './metrics.ts';
+import { listenForMetrics, Metrics } from './metrics.ts';
 import type { PlainListener } from '../http/plain-listener.ts';
 import { SpecClient } from '../testing/server.ts';
 
@@ -10,6 +10,15 @@ beforeEach(async () => {
   listener = await listenForMetrics({ host: '127.0.0.1', port: 0 }, exposition);
 });
 afterEach(() => listener.close());
+
+test('the metrics of the process do not sample its utilization, which would wake an idle service', async () => {
+  const intervals = jest.spyOn(globalThis, 'setInterval');
+  const text = await new Metrics('spec').registry.metrics();
+  expect(intervals.mock.calls.filter(([, ms = 0]) => ms < 86_400_000)).toEqual([]);
+  intervals.mockRestore();
+  expect(text).toContain('nodejs_eventloop_lag_p99_seconds{service="spec",tidemark_service="spec"}');
+  expect(text).not.toContain('utilization');
+});
 
 test('SEC-1: the separate address for metrics serves nothing else', async () => {
   const answer = await fetch(`${listener.url}/metrics`);

@@ -1,7 +1,9 @@
-import { collectDefaultMetrics, Counter, Gauge, Histogram, Registry } from 'prom-client';
+import { collectDefaultMetrics, Counter, Gauge, Histogram, Registry } from '@prometheus-io/client';
 import type { HttpResponse } from '../http/response.ts';
 import { listenPlainly, type PlainListener } from '../http/plain-listener.ts';
 import type { Address } from '../settings/settings.ts';
+
+const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /**
  * The metrics of one process. Each name can be registered once. Write name, help and labels as literals: `npm run docs`
@@ -13,7 +15,11 @@ export class Metrics {
   constructor(service: string) {
     // Collectors often set their own label `service` and rename this one, so there are two.
     this.registry.setDefaultLabels({ service, tidemark_service: service });
-    collectDefaultMetrics({ register: this.registry });
+    // The event loop's utilization is sampled by a timer, which costs an idle service CPU and cannot be turned off. So
+    // the timer gets the longest interval, and its empty metrics are left out.
+    collectDefaultMetrics({ register: this.registry, eventLoopUtilizationTimeout: TIMER_MS_MAX });
+    this.registry.removeSingleMetric('nodejs_eventloop_utilization_summary');
+    this.registry.removeSingleMetric('nodejs_eventloop_utilization_histogram');
   }
 
   counter<Label extends string>(name: string, help: string, labelNames: readonly Label[] = []): Counter<Label> {
