@@ -34,10 +34,16 @@ export class ServiceProcess {
   #stderr = '';
   #heard: (() => void)[] = [];
 
-  /** `from`: the checkout whose build runs. */
-  constructor(name: ServiceName | 'console', env: NodeJS.ProcessEnv, args: readonly string[] = [], from = root) {
+  /** `from`: the checkout whose build runs. `node`: the program that runs it. */
+  constructor(
+    name: ServiceName | 'console',
+    env: NodeJS.ProcessEnv,
+    args: readonly string[] = [],
+    from = root,
+    node = process.execPath,
+  ) {
     const inherited = Object.entries(process.env).filter(([key]) => !OURS.test(key));
-    this.#child = spawn(process.execPath, [...NODE_FLAGS, path.join(from, 'dist/apps', name, 'main.js'), ...args], {
+    this.#child = spawn(node, [...NODE_FLAGS, path.join(from, 'dist/apps', name, 'main.js'), ...args], {
       env: { ...Object.fromEntries(inherited), TIDEMARK_DATA: NO_DATA, ...withRole(env, name) },
       stdio: ['ignore', 'pipe', 'pipe'],
     });
