@@ -15,6 +15,8 @@ type Replacer = (name: string, value: unknown, holder: Readonly<Record<string, u
 
 /** JSON.stringify leaves these out, or writes them as `{}`. */
 const LOST_TYPE = /^\[object (\w*Function|Symbol|Map|Set|Promise)\]$/;
+/** The text of these can end with names in brackets, as in `2026-11-30T20:00:00-05:00[America/New_York]`. */
+const TEMPORAL_TYPE = /^\[object Temporal\.(ZonedDateTime|PlainDateTime|PlainDate)\]$/;
 /** No total could add an amount with a longer exponent, and its digits could fill the memory. */
 const WITH_EXPONENT = /^-?[\d.]+e[+-]?\d{1,3}$/i;
 /** The escape of a surrogate pair, of half a pair (which is captured), or the start of any other escape. */
@@ -45,7 +47,7 @@ export function recordText(record: object | string, replace: Replacer = (_, valu
  * TypeError for an event that ingest cannot read, or that would lose a value on its way.
  */
 export function eventText(event: object | string, { idField, timeField, id, time }: Stamp): string {
-  const given = recordText(event, createReplacer(idField))?.trim() ?? 'null';
+  const given = recordText(event, createReplacer(idField, timeField))?.trim() ?? 'null';
   const text = replaceHalfPairs(given);
   const members = readMembers(text);
   // A replacement in the id could give two events the same one.
@@ -66,13 +68,18 @@ export function eventText(event: object | string, { idField, timeField, id, time
   return members.size === 0 ? added : `${added.slice(0, -1)},${text.slice(1)}`;
 }
 
-/** Checks each field, and writes a decimal object without an exponent, because totals add no text that has one. */
-function createReplacer(idField: string): Replacer {
+/**
+ * Checks each field, and writes two kinds of objects as totals can read them: a decimal without an exponent, and a
+ * Temporal object in the time field without the names of its zone and calendar.
+ */
+function createReplacer(idField: string, timeField: string): Replacer {
   let event: unknown;
   return (name, value, holder) => {
     // The first call is for the event itself.
     event ??= value;
     checkField(name, value, holder);
+    const isTime = holder === event && name === timeField;
+    if (isTime && TEMPORAL_TYPE.test(typeOf(holder[name]))) return String(value).replace(/\[.*/, '');
     const isId = holder === event && name === idField;
     if (isId || typeof value !== 'string' || !WITH_EXPONENT.test(value)) return value;
     const source = holder[name] as { toFixed?: unknown };
