@@ -111,6 +111,12 @@ test('FLD-8: a read can require a seq, and is late when it is not folded in time
   expect(service.seen[0]?.url).toBe('http://service/v1/streams/s/documents/k/x?min_seq=8&wait=3');
 });
 
+test('FLD-8: a read with the null that an empty push returns as its seq does not ask to wait', async () => {
+  const { fold, service } = foldOf(() => mark(8));
+  await fold.watermark('s', { minSeq: null as never });
+  expect(service.seen[0]?.url).not.toContain('wait');
+});
+
 test('FLD-3: waiting for a seq asks until the mark is there', async () => {
   const { fold, service } = foldOf((_, nth) => (nth < 3 ? late(nth) : mark(8)));
   expect(await fold.waitFor('s', 8n)).toEqual({

@@ -212,7 +212,7 @@ export class FoldClient {
     read: (response: HttpResponse) => T,
   ): Promise<T | Late> {
     const { minSeq, minOp, waitSecs = WAIT_SECS, signal } = options;
-    const waits = minSeq !== undefined || minOp !== undefined;
+    const waits = minSeq != null || minOp != null;
     const wait = waits ? { min_seq: minSeq, min_op: minOp, wait: waitSecs } : {};
     const search = queryOf({ ...query, ...wait });
     const waitMs = waits ? waitSecs * 1000 : 0;
