@@ -12,8 +12,9 @@ interface Operation {
   readonly operation: Part;
 }
 
-/** Formats that are hints for people and code generators, and are not checked. */
-const FORMATS = { int64: true, double: true, 'date-time': true } as const;
+const isInt32 = (value: unknown): boolean => typeof value === 'number' && value === (value | 0);
+/** Those with `true` are hints for people and code generators, and are not checked. */
+const FORMATS = { int32: { type: 'number', validate: isInt32 }, int64: true, double: true, 'date-time': true } as const;
 const METHODS = ['get', 'post', 'put', 'patch', 'delete', 'options'];
 /**
  * The documents leave responses open, so that generated clients survive an upgrade. The check closes these schemas, to
@@ -64,7 +65,12 @@ export class OpenApiCheck {
 
   /** What is wrong with the document itself, one sentence each; empty for a sound document. */
   defects(): string[] {
-    return [...this.#pointerDefects(), ...this.#schemaDefects(), ...this.#operationDefects()];
+    return [
+      ...this.#pointerDefects(),
+      ...this.#schemaDefects(),
+      ...this.#operationDefects(),
+      ...integerDefects(this.document, '#'),
+    ];
   }
 
   /** Sends a request, and throws when the document does not describe its answer. Returns the status. */
@@ -180,6 +186,19 @@ export class OpenApiCheck {
         this.document,
       );
   }
+}
+
+/**
+ * Many generators read a plain integer as 32 bits. So each one has the format `int64`, or shows that it is small: by
+ * its `maximum`, or by the format `int32` where another limit bounds it, such as the size of a body.
+ */
+function integerDefects(part: unknown, pointer: string): string[] {
+  if (typeof part !== 'object' || part === null) return [];
+  const { type, format, maximum } = part as Record<string, unknown>;
+  const isSmall = maximum === undefined ? format === 'int32' : isInt32(maximum);
+  const lacksSize = [type].flat().includes('integer') && format !== 'int64' && !isSmall;
+  const below = Object.entries(part).flatMap(([name, child]) => integerDefects(child, `${pointer}/${name}`));
+  return lacksSize ? [`an integer without int64 or a bound: ${pointer}`, ...below] : below;
 }
 
 function withClosedSchemas(document: Part): Part {

@@ -52,6 +52,8 @@ test('a reference without a target is an error', () => {
 test.each<[Schema, string]>([
   [{ type: 'integer', minimum: 0, maximum: 55, default: 0 }, 'integer (0 to 55, default `0`)'],
   [{ type: ['integer', 'null'], format: 'int64' }, 'int64 or null'],
+  [{ type: ['integer', 'string'], format: 'int64' }, 'int64 or string'],
+  [{ type: 'integer', format: 'int32' }, 'integer'],
   [{ oneOf: [{ type: 'integer', minimum: 1 }, { const: 'head' }] }, 'integer (from 1) or `head`'],
   [{ type: 'array', items: ref('schemas/Op'), maxItems: 49 }, 'array of [Op](#op) (length up to 49)'],
   [{ type: 'object', additionalProperties: {} }, 'map of any'],

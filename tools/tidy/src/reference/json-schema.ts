@@ -73,6 +73,7 @@ function listForms(schema: Schema): string[] {
   return [schema.type ?? 'any'].flat().map((type) => {
     if (type === 'array' && items !== undefined) return `array of ${typeText(items)}`;
     if (type === 'object' && typeof values === 'object') return `map of ${typeText(values)}`;
-    return type === 'null' ? type : (schema.format ?? type);
+    if (type === 'integer') return schema.format === 'int64' ? 'int64' : type;
+    return type === 'null' || schema.format === 'int64' ? type : (schema.format ?? type);
   });
 }
