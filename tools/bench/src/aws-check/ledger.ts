@@ -26,8 +26,9 @@ export class Ledger {
       const customer = `c${nth % CUSTOMERS}`;
       const cents = BigInt(nth);
       const time = `${this.month}-17T12:00:00Z`;
-      const start = `{"event_id":"${id}","customer":"${customer}","time":"${time}","amount":${formatCents(cents)},"text":"`;
-      return { customer, cents, text: `${start.padEnd(EVENT_BYTES - 2, 'x')}"}` };
+      const fields = `"event_id":"${id}","customer":"${customer}","time":"${time}","amount":${formatCents(cents)}`;
+      const padded = `{${fields},"text":"`.padEnd(EVENT_BYTES - 2, 'x');
+      return { customer, cents, text: `${padded}"}` };
     });
   }
 
