@@ -72,7 +72,7 @@ test('shifted cells get one warning, whose advice leads to the right invoice', a
   const withCost = (cost: string) => `date,customer,cost,note\n2026-04-01,acme,980,\n2026-04-02,acme,${cost},\n`;
   site.write('shifted.csv', withCost('1,250'));
   const args = 'shifted.csv --table shifted --decimal point';
-  const warnings = [like(/^shifted.csv:3: warning: .*5 cells, but line 2 has 4.*quote.*--replace.*table void/)];
+  const warnings = [like(/^shifted.csv:3: warning: .*5 cells, but line 2 has 4.*quote.*--replace.*then void/)];
   for (const options of [' --dry-run', '', ' --replace --yes'])
     expect(await importWarnings(args + options)).toEqual(warnings);
   expect(await importWarnings(`${args} --replace`, 2)).toEqual(warnings);
