@@ -72,7 +72,7 @@ export const CHANGE_REPAIRS: readonly Repair[] = [
     manual: MOVE,
     async damage(site) {
       await site.redefine({ totals: { usage: { ...USAGE, by: [...USAGE.by, 'plan'] } } });
-      await site.send(LATE);
+      await site.send({ ...LATE, plan: 'pro' });
       site.by = 'customer,plan';
     },
     async follow(site) {

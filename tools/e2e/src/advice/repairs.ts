@@ -163,7 +163,7 @@ const OF_EVENTS: readonly Repair[] = [
     title: '600 unreadable amounts, whose void also matches the corrected events',
     cause: 'unreadable',
     manual: ['corrections.md', '**Give it an `--arrived-to` from before step 2, such as the printed one**'],
-    damage: (site) => site.import(BATCH.map((sound) => ({ ...sound, cents: '1000,00' }))),
+    damage: (site) => site.send(...BATCH.map((sound) => ({ ...sound, cents: '1000,00' }))),
     async follow(site) {
       const listed = await listFlawed(site);
       const flawedCalls = parseLines<Call>(listed.stdout);
@@ -187,8 +187,9 @@ const OF_EVENTS: readonly Repair[] = [
       // The void has spared the event of March, so that month still reports it.
       const march = await site.run('query', 'calls', 'usage', '--from=2025-03-01', '--strict');
       expect(march).toMatchObject({ code: 1, stderr: expect.stringContaining('--accept unreadable=1') });
+      const listedInMarch = await site.paste(march, 'list them with');
       await site.import([{ ...second, event_id: 'second-2' }]);
-      await site.voidEvents({ event_id: second.event_id });
+      await voidByHand(site, listedInMarch, { cents: ['n/a'] });
     },
     usage: AT_MIDNIGHT,
   },
