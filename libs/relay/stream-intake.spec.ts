@@ -1,6 +1,6 @@
 import type { Delivery } from '@tidemark/broker';
 import { Fault, LruMap } from '@tidemark/kernel';
-import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
+import { SeededRandom } from '@tidemark/kernel/testing';
 import { MemoryOpStore, anOp, readAll } from '@tidemark/op-store/testing';
 import { encodeEvent } from '@tidemark/wire';
 import { type StreamLamports, StreamIntake, withAppend } from './stream-intake.ts';
@@ -99,7 +99,13 @@ describe('RLY-20: an event after the pushes of a client', () => {
   /** One term of a relay, which keeps `streamEnds` for its next one. */
   function open(opStore = new MemoryOpStore(), streamEnds = new LruMap<string, StreamLamports>(1)) {
     const metrics = { appended() {}, repeated() {}, parked() {} };
-    const options = { opStore, metrics, sleeper: new ManualTime(), random: new SeededRandom(1), log: { warn() {} } };
+    const options = {
+      opStore,
+      metrics,
+      sleeper: { async sleep() {} },
+      random: new SeededRandom(1),
+      log: { warn() {} },
+    };
     const intake = new StreamIntake('0.t', { deadLetter: jest.fn(), nak: jest.fn() }, { ...options, streamEnds });
     const receivedTimestamp = new Date(Number(RECEIVED_US / 1000n)).toISOString();
     const body = encodeEvent({ table: 't', receivedTimestamp, id: null, entity: null, data: '{}' });
@@ -107,9 +113,9 @@ describe('RLY-20: an event after the pushes of a client', () => {
       opStore,
       nextTerm: () => open(opStore, streamEnds),
       /** Stores the event with this number of the queue, and returns its lamport. */
-      async event(seq: bigint): Promise<bigint | undefined> {
+      async event(seq: bigint, more: Partial<Delivery> = {}): Promise<bigint | undefined> {
         const topic = { queueName: '0', table: 't' };
-        const delivery = { queue: 'q', seq, topic, idempotencyKey: null, attempt: 1, body };
+        const delivery = { queue: 'q', seq, topic, idempotencyKey: null, attempt: 1, body, ...more };
         await intake.store([delivery], async () => true, new AbortController().signal);
         return (await opStore.read('0.t', (await opStore.head('0.t')) - 1n, 1)).ops[0]?.op.lamport;
       },
@@ -123,6 +129,17 @@ describe('RLY-20: an event after the pushes of a client', () => {
   test('BRK-9: wins over earlier events when the queue has gone back to lower numbers', async () => {
     const { event } = open();
     expect([await event(100n), await event(90n), await event(91n)]).toEqual([100n, 101n, 102n]);
+  });
+
+  test('BRK-9: wins over the last event when the queue reuses its number', async () => {
+    const { event } = open();
+    expect([await event(100n), await event(100n, { idempotencyKey: 'other' })]).toEqual([100n, 101n]);
+  });
+
+  test('BRK-9: wins over it in a next term too, even as a redelivery', async () => {
+    const { event, nextTerm } = open();
+    await event(100n);
+    expect(await nextTerm().event(100n, { idempotencyKey: 'other', attempt: 2 })).toBe(101n);
   });
 
   test('wins over them, each time, and keeps its number while it is ahead', async () => {
@@ -165,6 +182,16 @@ describe('RLY-20: an event after the pushes of a client', () => {
     const { event, nextTerm } = open();
     await event(100n);
     expect(await nextTerm().event(7n)).toBe(101n);
+  });
+
+  test('wins over a raised event whose append lost its response', async () => {
+    const { event, push, opStore } = open();
+    await push(120n);
+    const append = opStore.append.bind(opStore);
+    jest
+      .spyOn(opStore, 'append')
+      .mockImplementationOnce((...args) => append(...args).then(() => Promise.reject(OUTAGE)));
+    expect([await event(100n), await event(101n)]).toEqual([121n, 122n]);
   });
 
   test('wins over a push that came between the look at the log and the append of an earlier event', async () => {

@@ -5,7 +5,7 @@ import { SpecBroker, TENANT, TOPIC, drain, operatorOf, publish } from '../testin
 import { cutProxy } from '../testing/jetstream/proxy.ts';
 import { NoResponse } from './errors.ts';
 import { escapeKey, keyOf, unescapeKey } from './publish.ts';
-import { Queues } from './queues.ts';
+import { type Queue, Queues } from './queues.ts';
 
 const natsTest = serverTests('nats');
 const FULL = { error: { code: 503, err_code: 10077, description: 'maximum bytes exceeded' }, seq: 0 };
@@ -69,12 +69,19 @@ natsTest('BRK-4: a full queue is no definite refusal after a copy that may still
   expect(await publish(await spec.open(), 'a', 'key')).toMatchObject({ kind: 'unavailable' });
 });
 
-natsTest('BRK-4: a queue that cannot be looked up is unavailable, not missing', async ({ endpoint }) => {
-  spec = new SpecBroker(endpoint, { patienceMs: 1 });
-  const broker = await spec.open();
-  jest.spyOn(Queues.prototype, 'find').mockRejectedValueOnce(new NoResponse('no leader'));
-  expect(await publish(broker, 'a')).toMatchObject({ kind: 'unavailable' });
-});
+natsTest(
+  'BRK-4: a queue that does not respond is not called missing unless the server says so',
+  async ({ endpoint }) => {
+    spec = new SpecBroker(endpoint, { patienceMs: 1 });
+    const broker = await spec.open();
+    const find = jest.spyOn(Queues.prototype, 'find');
+    find.mockRejectedValueOnce(new NoResponse('no leader'));
+    expect(await publish(broker, 'a')).toMatchObject({ kind: 'unavailable' });
+    find.mockResolvedValueOnce({} as Queue);
+    expect(await publish(broker, 'a')).toMatchObject({ kind: 'unavailable' });
+    expect(await publish(broker, 'a')).toMatchObject({ kind: 'full' });
+  },
+);
 
 natsTest(
   "BRK-4: a message is not stored in another stream that has taken the queue's subject",

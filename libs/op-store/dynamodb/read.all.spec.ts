@@ -100,35 +100,6 @@ describe('a hole', () => {
   );
 });
 
-describe('a long run of burned seqs', () => {
-  dynamodbTest(
-    'RLY-9: is judged for 2 s at most; the page says how far, and the next one goes on there',
-    async ({ endpoint }) => {
-      const spec = await withOps(endpoint, [1, 3000], 3000n);
-      const { store, client, time, logged, holes } = spec.open();
-      client.between = async ({ name }, pass) => {
-        if (name === JUDGE) time.advance(300);
-        return pass();
-      };
-      const nexts: bigint[] = [];
-      const seqs: bigint[] = [];
-      for (let after = 0n; after < 3000n; after = nexts.at(-1) as bigint) {
-        const page = await store.read('s', after, 10);
-        nexts.push(page.next);
-        seqs.push(...seqsOf(page));
-      }
-      expect(seqs).toEqual([1n, 3000n]);
-      // One group of 99, then 8 at once: 9 of 300 ms are past the 2 s.
-      expect(nexts).toEqual([892n, 1783n, 2674n, 3000n]);
-      expect(logged.map(({ fields }) => fields)).toEqual([{ stream: 's', from: '2', to: '2999' }]);
-      expect(holes.reduce((sum, [, seqs]) => sum + seqs, 0)).toBe(2998);
-      client.counts();
-      expect(seqsOf(await store.read('s', 0n, 10))).toEqual([1n, 3000n]);
-      expect(client.counts()).toEqual({ Query: 1 });
-    },
-  );
-});
-
 describe('a look ahead', () => {
   dynamodbTest('FLD-2: goes on through the 1 MB of one answer of the table', async ({ endpoint }) => {
     const { store, client } = (await SpecStore.make(endpoint)).open();

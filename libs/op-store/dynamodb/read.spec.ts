@@ -219,6 +219,33 @@ describe('a hole', () => {
 
 describe('a long run of burned seqs', () => {
   dynamodbTest(
+    'RLY-9: is judged for 2 s at most; the page says how far, and the next one goes on there',
+    async ({ endpoint }) => {
+      const spec = await withOps(endpoint, [1, 3000], 3000n);
+      const { store, client, time, logged, holes } = spec.open();
+      client.between = async ({ name }, pass) => {
+        if (name === JUDGE) time.advance(300);
+        return pass();
+      };
+      const nexts: bigint[] = [];
+      const seqs: bigint[] = [];
+      for (let after = 0n; after < 3000n; after = nexts.at(-1) as bigint) {
+        const page = await store.read('s', after, 10);
+        nexts.push(page.next);
+        seqs.push(...seqsOf(page));
+      }
+      expect(seqs).toEqual([1n, 3000n]);
+      // One group of 99, then 8 at once: 9 of 300 ms are past the 2 s.
+      expect(nexts).toEqual([892n, 1783n, 2674n, 3000n]);
+      expect(logged.map(({ fields }) => fields)).toEqual([{ stream: 's', from: '2', to: '2999' }]);
+      expect(holes.reduce((sum, [, seqs]) => sum + seqs, 0)).toBe(2998);
+      client.counts();
+      expect(seqsOf(await store.read('s', 0n, 10))).toEqual([1n, 3000n]);
+      expect(client.counts()).toEqual({ Query: 1 });
+    },
+  );
+
+  dynamodbTest(
     'RLY-9: of a million is known for the price of its last 48 seqs with longRuns, and read in one call',
     async ({ endpoint }) => {
       const spec = await withOps(endpoint, [1, 1_000_002], 1_000_002n);
@@ -241,6 +268,13 @@ describe('a long run of burned seqs', () => {
       return pass();
     };
     expect(seqsOf(await store.read('s', 0n, 10))).toEqual([1n, 7n, 200n]);
+  });
+
+  dynamodbTest('RLY-3: ends at an op that appears in it, although a later group is held too', async ({ endpoint }) => {
+    const spec = await withOps(endpoint, [1, 250, 400], 250n);
+    const { store, client } = spec.open({ patienceMs: 0 });
+    hide(client, ['120']);
+    expect(await store.read('s', 0n, 10)).toMatchObject({ ops: [{ seq: 1n }], next: 100n });
   });
 
   dynamodbTest('RLY-9: of less than 49 is judged whole, also with longRuns', async ({ endpoint }) => {

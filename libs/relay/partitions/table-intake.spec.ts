@@ -197,9 +197,12 @@ describe('a batch', () => {
   const bodies = [encodeEvent(EVENT), encodeMarker(2), encodeEvent(EVENT), encodeEvent(EVENT)];
 
   /** Returns the seqs that may be acknowledged. The lease is lost before any retry. */
-  async function store(batch: Uint8Array[], table = 'calls', deadLetter = jest.fn()): Promise<bigint[] | null> {
+  async function store(
+    batch: Uint8Array[],
+    table = 'calls',
+    consumer = { deadLetter: jest.fn(), nak: jest.fn() },
+  ): Promise<bigint[] | null> {
     const topic = { queueName: '0', table };
-    const consumer = { deadLetter, nak: () => Promise.resolve() };
     const intake = new TableIntake(topic, consumer, {
       broker: world.broker,
       router: world.router,
@@ -239,8 +242,17 @@ describe('a batch', () => {
 
   test('BRK-5: is acknowledged without the events that could not be parked', async () => {
     const broken = Buffer.from('no event');
-    const settled = await store([broken, ...bodies, broken], 'calls', jest.fn().mockRejectedValue(OUTAGE));
-    expect(settled).toEqual([2n, 3n, 4n, 5n]);
+    const consumer = { deadLetter: jest.fn().mockRejectedValue(OUTAGE), nak: jest.fn() };
+    expect(await store([broken, ...bodies, broken], 'calls', consumer)).toEqual([2n, 3n, 4n, 5n]);
+  });
+
+  test("BRK-5: that fails in one partition ends only after the other partition's append", async () => {
+    await writeLayout(world.log, TABLE, 2);
+    const append = world.log.append.bind(world.log);
+    world.log.append = (...args) => new Promise(setImmediate).then(() => append(...args));
+    const consumer = { deadLetter: jest.fn().mockRejectedValue(OUTAGE), nak: jest.fn().mockRejectedValue(OUTAGE) };
+    await expect(store([Buffer.from('no event'), bodies[0]!], 'calls', consumer)).rejects.toBe(OUTAGE);
+    expect(await world.log.head(PARTITIONS[0]!)).toBe(1n);
   });
 
   test('ING-15: of rejects is not acknowledged while they cannot be compared or stored', async () => {
