@@ -22,6 +22,7 @@ class Site {
   beforeCall: (nth: number, name: string) => void = () => {};
   readonly time = new ManualTime();
   relayAheadMs = 0;
+  customers = ['acme', 'b', 'c'];
   /** The events of each customer in any range. */
   count = 1;
   isReplacing = false;
@@ -80,7 +81,7 @@ class Site {
   #query(parameters: QueryParameters, head: bigint | null): UsageResult {
     this.queries.push({ parameters, head });
     const { from = '2000-01-01', to = '2999-01-01', where } = parameters;
-    const customers = ['acme', 'b', 'c'].filter((name) => where?.includes(`"${name}"`) ?? true);
+    const customers = this.customers.filter((name) => where?.includes(`"${name}"`) ?? true);
     const rows = customers.map((customer) => readJson(JSON.stringify({ customer, count: this.count })) as JsonObject);
     const scope = { period: { field: 'time', zone: 'UTC', from: `${from}T00:00:00Z`, to: `${to}T00:00:00Z` } };
     const body = { more: false, undated: 0, warnings: [], scope, columns: ['customer', 'count'] };
@@ -241,6 +242,21 @@ test('INV-3: a replacement that ends during the queries fails them, even if the 
   expect((await site.collect()).isBeingReplaced).toBe(true);
 });
 
+test('INV-3: a rebuild that is held back during the run is among the facts', async () => {
+  const site = siteAt();
+  const build = { lacking_ops: 1 };
+  site.beforeCall = (_, name) => name === 'isBeingReplaced' && Object.assign(site.watermark, { build });
+  expect((await site.collect()).watermark.build).toEqual(build);
+});
+
+test('INV-3: events without a customer are a warning, in every period', async () => {
+  const site = siteAt();
+  site.customers = ['acme', ''];
+  const { own, open } = await site.collect();
+  const warnings = [{ cause: 'ungrouped', field: 'customer', count: 1n }];
+  expect([own, ...open]).toMatchObject([{ warnings }, { warnings }]);
+});
+
 test('INV-3: the erasures of a table include those of all its partitions', async () => {
   const site = siteAt();
   site.ends = {
@@ -281,6 +297,16 @@ describe('INV-1: earlier periods', () => {
       [['2025-03-01/2025-04-01 c'], 1n],
       [['2025-04-01/2025-05-01 b'], 1n],
     ]);
+  });
+
+  test('count the same usage outside their filters when an earlier one is closed', async () => {
+    const { open } = await siteAt().collect([
+      only('acme'),
+      only('b'),
+      only('c'),
+      { ...only('c'), closeBefore: '2025-03-01' },
+    ]);
+    expect(open.map(({ leftOut }) => leftOut)).toEqual([1n]);
   });
 
   test('are not skipped if the total cannot answer for them', async () => {

@@ -1,4 +1,5 @@
 import { Fault } from '@tidemark/kernel';
+import type { TransactionalLifetimeStore } from '@tidemark/op-store';
 import { aConsumer, anOp, writeLayout } from '@tidemark/op-store/testing';
 import { appendEvents } from '../restore/restored-events.ts';
 import { HOUR, idsOf, Rig, rulesOf } from '../testing/rig.ts';
@@ -39,6 +40,17 @@ describe('a reader', () => {
     beforeSaving(effect, () => hold('late', 0n));
     await rig.cut('s', ARCHIVE);
     expect(await stateOf()).toMatchObject({ floor: 0n, listed: 8n, readers: [{ name: 'late' }] });
+  });
+
+  test('LIF-4: that comes right after the holders were read keeps its ops', async () => {
+    const lifetime = rig.parts.lifetime as TransactionalLifetimeStore;
+    const pace = lifetime.pace!;
+    lifetime.pace = async (step, from) => {
+      if (step === 'cut') await hold('late', 0n);
+      return pace(step, from);
+    };
+    await rig.cut('s', ARCHIVE);
+    expect(await rig.floor()).toBe(0n);
   });
 
   test('CON-6: with a cursor holds back a deletion, also while the cursors cannot be read', async () => {
@@ -94,6 +106,18 @@ describe('a file', () => {
     expect(await stateOf()).toEqual(begun);
   });
 
+  test('LIF-3: is not written from what another relay has left of its ops', async () => {
+    const { readAhead } = rig.parts.database;
+    let files = {};
+    jest.spyOn(rig.parts.database, 'readAhead').mockImplementationOnce(async (...args) => {
+      await rig.cut('s', ARCHIVE);
+      files = new Map(rig.archive.stored);
+      return readAhead(...args);
+    });
+    await rig.cut('s', ARCHIVE);
+    expect(rig.archive.stored).toEqual(files);
+  });
+
   test('PAR-1: of a partition is not stored before the layout, without which it cannot be recovered', async () => {
     await writeLayout(rig.log, '0.calls', 2);
     await rig.push(10, 'op', '0.calls~1of2');
@@ -125,6 +149,17 @@ test('LIF-5: a deletion by age ends at the last old op, also before a gap, and l
   await rig.damage.removeOp('s', 10n);
   expect([await floorAfter(HOUR), await floorAfter(7 * HOUR - 1), await floorAfter(1)]).toEqual([0n, 0n, 9n]);
   expect([await floorAfter(HOUR - 1), await floorAfter(1)]).toEqual([9n, 14n]);
+});
+
+test('LIF-5: a full segment is not deleted while its last op is too young', async () => {
+  const rule = { age: '1h', ops: 99, then: 'delete' };
+  await rig.push(11);
+  await rig.cut('s', rule);
+  await rig.push(14);
+  await rig.cut('s', rule);
+  rig.time.advance(HOUR);
+  await rig.cut('s', rule);
+  expect(await stateOf()).toMatchObject({ listed: 12n, floor: 9n });
 });
 
 test('LIF-5: a rule keeps its number of bytes after earlier segments have left', async () => {
