@@ -1,7 +1,7 @@
 import { isAwsHost } from './account.ts';
 import { Report } from './report.ts';
 
-const ENDING = { place: 'AWS in eu-west-1', left: '', metrics: '', warnings: [] };
+const ENDING = { place: 'AWS in eu-west-1', left: [], metrics: '', warnings: [] };
 
 test.each([
   'arn:aws:sts::123456789012:assumed-role/Sandbox/someone@example.com',

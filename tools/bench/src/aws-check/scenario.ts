@@ -49,7 +49,7 @@ export class Scenario {
   }
 
   async run(stop: AbortSignal): Promise<void> {
-    const { size, account, stack, report, proxy } = this.#options;
+    const { account, stack, report, proxy } = this.#options;
     report.begin(`creating five tables named ${account.prefix}_*`);
     await account.create(stop);
     report.begin('starting the services');
@@ -63,9 +63,9 @@ export class Scenario {
       proxy.add(throttle(every(13, callsOf('TransactWriteItems'))));
       report.note('The emulator has no conflicts or throttling of its own, so a proxy adds them.');
     }
-    await report.check(
-      `in ${size.seconds} s of traffic with three kills, no page skips a seq and no watermark is ahead of its total`,
-      () => Promise.all([this.#traffic.run(size.seconds), this.#killEach()]),
+    const abort = new AbortController();
+    await report.check('in traffic with three kills, no page skips a seq and no watermark is ahead of its total', () =>
+      Promise.all([this.#traffic.run(abort.signal), this.#killEach().finally(() => abort.abort())]),
     );
     await report.check('Streams wakes the remaining worker', () => this.#traffic.wakeFold('after-the-kill'));
     await report.check('a batch that is sent again has only duplicates', async () => {
@@ -104,15 +104,18 @@ export class Scenario {
     await this.#options.stack.tidemark('query calls usage --wait');
   }
 
-  /** Kills as a round begins. The fold-worker is not replaced, because a new one sweeps all streams at its start. */
+  /**
+   * Kills one replica after each quarter of the traffic, as a round begins, and resolves after the last quarter. The
+   * fold-worker is not replaced, because a new one sweeps all streams at its start.
+   */
   async #killEach(): Promise<void> {
     const { size, stack } = this.#options;
-    const startMs = Date.now();
-    for (const [nth, name] of (['ingest', 'relay', 'fold-worker'] as const).entries()) {
-      await sleep(Math.max(0, startMs + ((nth + 1) * size.seconds * 1000) / 4 - Date.now()));
+    const quarterMs = (size.seconds * 1000) / 4;
+    await sleep(quarterMs);
+    for (const name of ['ingest', 'relay', 'fold-worker'] as const) {
       await untilFullSecond();
       await stack.kill(name);
-      if (name !== 'fold-worker') await stack.addReplica(name);
+      await Promise.all([sleep(quarterMs), name !== 'fold-worker' && stack.addReplica(name)]);
     }
   }
 

@@ -45,7 +45,8 @@ export class ServiceProcess {
     const inherited = Object.entries(process.env).filter(([key]) => !OURS.test(key));
     this.#child = spawn(node, [...NODE_FLAGS, path.join(from, 'dist/apps', name, 'main.js'), ...args], {
       env: { ...Object.fromEntries(inherited), TIDEMARK_DATA: NO_DATA, ...withRole(env, name) },
-      stdio: ['ignore', 'pipe', 'pipe'],
+      // An IPC channel stops a service when this process is killed. The console would take it for `tidemark start`.
+      stdio: ['ignore', 'pipe', 'pipe', name === 'console' ? 'ignore' : 'ipc'],
     });
     this.#child.stdout?.on('data', (chunk) => this.#hear((this.#stdout += chunk)));
     this.#child.stderr?.on('data', (chunk) => this.#hear((this.#stderr += chunk)));
