@@ -23,10 +23,10 @@ export interface KubernetesObject {
   readonly data?: Readonly<Record<string, string>>;
 }
 
-/** What `helm template` prints for these values; rejects with what it says when it refuses them. */
-export async function renderText(helm: string, values: object, release = 'tidemark'): Promise<string> {
+/** What `helm template` prints for these values, or for a values file's text. Rejects with Helm's refusal. */
+export async function renderText(helm: string, values: object | string, release = 'tidemark'): Promise<string> {
   const child = spawn(helm, ['template', release, path.join(kubernetesFolder, 'chart'), '--values', '-']);
-  child.stdin.end(JSON.stringify(values));
+  child.stdin.end(typeof values === 'string' ? values : JSON.stringify(values));
   const [output, errors, [code]] = await Promise.all([text(child.stdout), text(child.stderr), once(child, 'close')]);
   if (code !== 0) throw new Error(errors);
   return output;
