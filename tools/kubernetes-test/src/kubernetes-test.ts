@@ -4,6 +4,7 @@
 // Requests that may fail under load:
 // - rolling updates, a drain of the node: none.
 // - an upgrade that forgets the table files, refused and then forced (`postgres`): none.
+// - an upgrade with an invalid table file, refused, and then a deleted pod of ingest (`postgres`): none.
 // - upgrades that add a table and void one of its events, before an invoice (`postgres`): none.
 // - a pod is killed or runs out of memory: those on its connections, and repeats whose ids it still claims.
 // - Postgres restarts, the NATS leader is killed, DNS stops for 20 s: all, but no service may restart.
@@ -47,6 +48,7 @@ import {
 import { forgottenTables } from './forgotten-tables.ts';
 import { followKubernetesGuide } from './guide.ts';
 import { Installation, type Preset, missing, serverImages } from './installation.ts';
+import { invalidTable } from './invalid-table.ts';
 import { consoleProblems, doctorProblems } from './operator.ts';
 import { openDoors } from './policies.ts';
 import type { RemoteClient } from './remote-client.ts';
@@ -91,7 +93,7 @@ function withFaults({ presets, updates, measure }: Arguments): Trial[] {
   const ofPods = [...Array.from({ length: updates }, () => update), drain, kill, outOfMemory];
   const faults = {
     dev: [{ ...update, name: 'update of the one pod', mayFail: 'cuts' } as const],
-    postgres: [forgottenTables, voidedEvents, ...ofPods, postgresOutage, dnsAway],
+    postgres: [forgottenTables, invalidTable, voidedEvents, ...ofPods, postgresOutage, dnsAway],
     aws: [...ofPods, natsLeaderGone, dnsAway],
   };
   return presets.map((preset) => ({
