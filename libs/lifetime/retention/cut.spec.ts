@@ -127,6 +127,14 @@ describe('a file', () => {
   });
 });
 
+test('LIF-3: a deletion that cannot be saved fails the run, and the next run repeats it', async () => {
+  beforeSaving('cut', () => Promise.reject(AWAY));
+  await expect(rig.cut('s', DELETE)).rejects.toThrow('away');
+  expect(await rig.ids()).toEqual(idsOf(10));
+  await rig.cut('s', DELETE);
+  expect(await rig.floor()).toBe(6n);
+});
+
 test('LIF-4: the newest op stays if a failover has lowered the head since the work began', async () => {
   await rig.cut('s', {});
   const cut = new StreamCut(rig.parts, 's', 10n, rulesOf(ARCHIVE)[0]!);
