@@ -323,15 +323,12 @@ test.each(['ungrouped', 'spellings'] as const)(
   'INV-3: with a filter, the part of a warning of the cause %s that every period repeats is known',
   async (cause) => {
     const site = siteAt();
-    site.changeBody = ({ from }) => ({
-      warnings: [
-        { cause, count: from === EMPTY_RANGE.from ? 2 : 5, field: 'customer', message: '' },
-        { cause: 'mistyped', count: 1, message: '' },
-      ],
-    });
+    const warning = (count: number) => ({ cause, count, field: 'customer', message: '' });
+    const ofTable = { cause: 'mistyped', count: 1, message: '' } as const;
+    site.changeBody = ({ from }) => ({ warnings: from === EMPTY_RANGE.from ? [warning(2), ofTable] : [warning(5)] });
     const { own, open } = await site.collect([only('acme'), only('acme')]);
     for (const usage of [own, ...open])
-      expect(usage).toMatchObject({ warnings: [{ cause, count: 5n }, {}], timeless: [{ cause, count: 2n }] });
+      expect(usage).toMatchObject({ warnings: [{ cause, count: 5n }], timeless: [{ cause, count: 2n }] });
     expect((await site.collect()).own.timeless).toEqual([]);
   },
 );

@@ -1,6 +1,6 @@
 /** A cut in two phases, as on DynamoDB. tools/e2e/src/lifetime tests it with the real adapter. */
 import { Fault } from '@tidemark/kernel';
-import type { DueList, LifetimeStore, Segment } from '@tidemark/op-store';
+import type { DueList, LifetimeStore, Segment, TwoPhaseLifetimeStore } from '@tidemark/op-store';
 import { changeLog } from '../options.ts';
 import { HOUR, idsOf, Rig, rulesOf } from '../testing/rig.ts';
 import { sqlitePlace } from '../testing/sqlite-place.ts';
@@ -75,9 +75,7 @@ describe.each([
     await rig.cut('s', rule);
     expect([await idsInDatabase(), segments[0]?.burned]).toEqual([idsOf(10).slice(floor), [[2n, 2n]]]);
     await store();
-    jest
-      .spyOn(rig.parts.lifetime as Extract<LifetimeStore, { kind: 'two_phase' }>, 'release')
-      .mockRejectedValueOnce(AWAY);
+    jest.spyOn(rig.parts.lifetime as TwoPhaseLifetimeStore, 'release').mockRejectedValueOnce(AWAY);
     await expect(rig.cut('s', rule)).rejects.toThrow('away');
     await rig.cut('s', { ops: 99, then });
     expect(await idsInDatabase()).toEqual([...idsOf(10).slice(floor), 'op-2']);
@@ -104,6 +102,11 @@ test('LIF-3: segments that a torn backup lacks are written again, with the same 
   await rig.cut('s', { ops: 1 });
   const whole = segments;
   segments = whole.slice(0, 1);
+  const { save } = rig.parts.lifetime;
+  rig.parts.lifetime.save = (stream, state, effect) =>
+    state.listed === 4n ? Promise.reject(AWAY) : save(stream, state, effect);
+  await expect(rig.cut('s', { ops: 1 })).rejects.toThrow('away');
+  rig.parts.lifetime.save = save;
   await rig.cut('s', { ops: 1 });
   expect(segments).toEqual(whole);
 });
@@ -124,11 +127,29 @@ test('LIF-5: a stream is visited again when its ops have aged, without a scan', 
   expect(await idsInDatabase()).toEqual(['op-10']);
 });
 
+test.each([[[]], [['s']]])(
+  'LIF-5: a run reports that it cannot list a stream as due, after writes to %j',
+  async (written) => {
+    const { due } = rig.parts.lifetime as TwoPhaseLifetimeStore;
+    jest.spyOn(due, 'written').mockReturnValue(new Set(written));
+    jest.spyOn(due, 'put').mockRejectedValueOnce(AWAY);
+    expect((await rig.retain({ age: '1h' })).problems).toEqual(['away']);
+  },
+);
+
+test('LIF-5: a scan that outlasts its run stores where the next run continues', async () => {
+  const metrics = { cut: () => rig.time.advance(1000) };
+  await new Retention({ ...rig.parts, metrics, everyMs: 1000, rules: async () => rulesOf({ ops: 1 }) }).tick();
+  expect((await rig.parts.lifetime.log())?.scan).toMatchObject({ after: 's', streams: 1, endedAtMs: null });
+});
+
 test('LIF-10: the files that an erasure has left are removed by a relay that has the archive', async () => {
   await rig.retain({});
   await rig.parts.database.erase('s');
   rig.time.advance(HOUR);
   await new Retention({ ...rig.parts, archive: null, everyMs: 1000, rules: async () => [] }).tick();
+  jest.spyOn(rig.archive, 'remove').mockRejectedValueOnce(AWAY);
+  expect((await rig.retain({})).problems).toEqual(['away']);
   await rig.retain({});
   expect([...rig.archive.stored.keys()].filter((name) => name.endsWith('.gz'))).toEqual([]);
 });
