@@ -19,10 +19,15 @@ export function describeChange(header: InvoiceHeader, last: InvoiceHeader): stri
  * many new ones. `unstored` has the warnings about what is new outside the log.
  */
 export function areCountsOutdated(header: InvoiceHeader, last: InvoiceHeader, unstored: readonly Warning[]): boolean {
+  const isOtherTotal = hasOtherDefinition(header, last) ?? header.query.total !== last.query.total;
+  return isOtherTotal || mayHaveLostEvents(header, last, unstored);
+}
+
+/** Whether an erasure, a void or a restore may have removed events since the last invoice. */
+export function mayHaveLostEvents(header: InvoiceHeader, last: InvoiceHeader, unstored: readonly Warning[]): boolean {
   return (
     header.accepted.erased_through !== last.accepted.erased_through ||
     hasOtherVoids(header, last) ||
-    (hasOtherDefinition(header, last) ?? header.query.total !== last.query.total) ||
     unstored.some(({ cause }) => cause === 'restores')
   );
 }

@@ -2,6 +2,7 @@
 import { Periods } from '@tidemark/fold/periods';
 import { highest } from '@tidemark/kernel';
 import { counted } from '@tidemark/kernel/counted';
+import { mayHaveLostEvents } from './changes.ts';
 import { parseDefinition } from './definition.ts';
 import type { InvoiceFacts } from './facts.ts';
 import type { InvoiceHeader } from './file.ts';
@@ -55,8 +56,11 @@ function resolveBound(bound: string, { definition }: InvoiceHeader): string | nu
  * A period is never billed for a sum that was added after its invoice. If that sum replaces an older one, the late
  * events of the period would be billed without their amount.
  */
-function findRenamedAmounts(header: InvoiceHeader, last: InvoiceHeader, { open, ledger }: InvoiceFacts): Warning[] {
+function findRenamedAmounts(header: InvoiceHeader, last: InvoiceHeader, facts: InvoiceFacts): Warning[] {
+  const { open, ledger, unstored } = facts;
   const sums = findSummedFields(header);
+  // Removed events would hide as many late ones, so any event may then be late.
+  const hasBaseline = !mayHaveLostEvents(header, last, unstored.warnings);
   return open.flatMap(({ header: earlier, rows, warnings }) => {
     const period = labelOf(earlier.query);
     const billedSums = findSummedFields(earlier);
@@ -66,16 +70,20 @@ function findRenamedAmounts(header: InvoiceHeader, last: InvoiceHeader, { open, 
     const events = countIn(rows);
     const isInNoEvent = (field: string): boolean =>
       warnings.some((warning) => warning.cause === 'missing' && warning.field === field && warning.count === events);
+    const lacksAdded = added.every(isInNoEvent);
     const countLateWithout = (field: string): bigint => {
-      // A total that has dropped the field bills it for no late event.
-      if (!sums.includes(field)) return events - countIn(ledger.billed.get(period) ?? []);
-      if (added.every(isInNoEvent)) return 0n;
+      const isDropped = !sums.includes(field);
       const key = `${period} missing.${field}`;
-      return BigInt(header.accepted.counts[key] ?? 0) - BigInt(last.accepted.counts[key] ?? 0);
+      // A total that has dropped the field bills it for no late event.
+      const now = isDropped ? events : BigInt(header.accepted.counts[key] ?? 0);
+      if (!hasBaseline) return lacksAdded ? 0n : now;
+      if (isDropped) return now - countIn(ledger.billed.get(period) ?? []);
+      return lacksAdded ? 0n : now - BigInt(last.accepted.counts[key] ?? 0);
     };
     const count = billedSums.map(countLateWithout).reduce((a, b) => highest(a, b), 0n);
     if (count === 0n) return [];
-    const what = `${counted(count, 'late event')} would be billed without an amount that the period's invoice had`;
+    const late = `${hasBaseline ? '' : 'up to '}${counted(count, 'late event')}`;
+    const what = `${late} would be billed without an amount that the period's invoice had`;
     const why = `the period is never billed for the newer sum of ${added.join(', ')}`;
     const fix = `if the sender has renamed that amount, follow ${NEW_FOLDER_STEPS}, and otherwise accept this`;
     return changed(`${period}: ${what}, and ${why}: ${fix}`, count);

@@ -44,7 +44,7 @@ test('INV-2: an empty folder needs --first', () => {
 test('INV-2: other rows need a new folder that begins with the open periods', () => {
   const closed = headers.map((header) => ({ ...header, close_before: '2026-02-01' }));
   const query = monthly(3, { by: 'customer,plan' });
-  expect(findPosition(headers, query, false)).toEqual(refused(/--first --from 2026-01-01 --to 2026-03-01,/, 3));
+  expect(findPosition(headers, query, false)).toEqual(refused(/--first --from 2026-01-01 --to 2026-02-01,/, 3));
   expect(findPosition(closed, query, false)).toEqual(refused(/--first --from 2026-02-01 --to 2026-03-01,/, 3));
   const withoutBy = [{ number: 1, query: monthly(1, { by: undefined }) }];
   expect(findPosition(withoutBy, query, false)).toMatchObject({ why: expect.stringContaining('Move to a new folder') });
