@@ -13,11 +13,18 @@ const flaw = (cause: WarningCause, count: number, field?: string) => ({
 });
 const undated = (count: number) => ({ strays: { found: { ...NO_STRAYS, undated: BigInt(count) } } });
 const history = (count: number) => ({ strays: { history: BigInt(count) } });
+const misdated = (past: bigint, future: bigint) => ({ strays: { found: { ...NO_STRAYS, before_2002: past, future } } });
 const outside = (...warnings: UnstoredWarning[]) => ({ unstored: { warnings } });
 
 const HONEST = {};
 const LATE = { previous: { lines: [['acme', 2, '4.00']] } } as const;
 const SILENT = { lines: [] };
+const TWO_CUSTOMERS = {
+  lines: [
+    ['acme', 1, '1.50'],
+    ['b', 1, '2'],
+  ],
+} as const;
 const VOID = { watermark: { void: [{ where: '{"a":1}', arrived_from: null, arrived_to: '2025-02-01T00:00:00Z' }] } };
 const ERASED = { erasedThrough: '9' };
 const RESTORE = outside({ ...flaw('restores', 1), ids: ['restore 2025-02-10'] });
@@ -57,12 +64,17 @@ describe('INV-3: the verdict', () => {
     ['an accepted flaw', [NO_PRICE, HONEST]],
     ['an accepted flaw of a folder of 0.5.0', [{ ...NO_PRICE, ...OLD_WORKER }, REVISED]],
     ['accepted undated events', [undated(5), { ...undated(5), ...REVISED }]],
+    ['accepted absurd dates', [misdated(1n, 2n), misdated(1n, 2n)]],
     ['accepted usage outside the filter', [HONEST, { ...ACME, leftOut: 3n }, HONEST]],
     ['an accepted flaw outside the log', [outside(flaw('dead-letters', 2)), outside(flaw('dead-letters', 2))]],
     ['an erasure of a table without voids', [ERASED, { erasedThrough: '20' }]],
     ['a void after the invoice of an erased table', [ERASED, { ...ERASED, ...VOID }]],
     ['an accepted erasure of a table with voids', [VOID, { ...VOID, ...ERASED }, { ...VOID, ...ERASED }]],
     ['history', [history(9), history(9)]],
+    [
+      'history after a void, if an earlier filter had less',
+      [{ ...ACME, ...history(1) }, history(9), { ...history(9), ...VOID }],
+    ],
     ['history after a void', [history(9), { ...history(9), ...VOID }]],
     ['the history of a new customer', [ACME, { strays: { history: 4n, historyOfLast: 0n } }]],
     ['undated events from before the first period', [{ ...undated(2), response: { undated: 2 } }]],
@@ -101,6 +113,7 @@ describe('INV-3: the verdict', () => {
     ['an adjustment from another total', [HONEST, { ...LATE, query: { total: 't' } }], 'changed=1'],
     ['an adjustment after any revision of 0.5.0', [OLD_WORKER, { ...LATE, ...REVISED }], 'changed=1'],
     ['events that are gone', [HONEST, { previous: SILENT }], 'changed=1'],
+    ['the events of two customers that are gone', [TWO_CUSTOMERS, { previous: SILENT }], 'changed=2'],
     ['another amount for as many events', [HONEST, { previous: { lines: [['acme', 1, '9']] } }], 'changed=1'],
     ['a lost figure', [HONEST, { columns: COLUMNS.slice(0, -1) }], 'changed=1'],
     ['an erasure of a table with voids', [VOID, { ...VOID, ...ERASED }], 'changed=1'],
@@ -136,6 +149,11 @@ describe('INV-3: the verdict', () => {
       [{ ...undated(3), warnings: [flaw('undated', 3)], response: { undated: 3 } }],
       'undated=3',
     ],
+    [
+      'an undated event in place of one that a new filter leaves out',
+      [undated(5), { ...ACME, strays: { ...undated(5).strays, left: { ...NO_STRAYS, undated: 1n } } }],
+      'undated=1',
+    ],
     ['fewer undated events after a void', [undated(5), { ...undated(4), ...VOID }], 'undated=4'],
     ['fewer undated events after a restore', [undated(5), { ...undated(4), ...RESTORE }], 'restores=1,undated=4'],
     ['fewer undated events after an erasure', [undated(5), { ...undated(4), erasedThrough: '9' }], 'undated=4'],
@@ -145,6 +163,12 @@ describe('INV-3: the verdict', () => {
     ['one that replaces a voided one', [history(9), history(10), { ...history(10), ...VOID }], 'misdated=1'],
     ['one that comes with a new filter', [ACME, { strays: { history: 4n, historyOfLast: 1n } }], 'misdated=1'],
     ['absurd dates', [{ strays: { found: { ...NO_STRAYS, before_2002: 1n, future: 2n } } }], 'misdated=3'],
+    ['a new date in the future', [misdated(5n, 1n), misdated(5n, 2n)], 'misdated=1'],
+    [
+      'undated events that cannot be compared with the accepted ones',
+      [undated(5), { strays: { ...undated(5).strays, left: null } }],
+      'undated=5',
+    ],
     ['a held rebuild', [{ watermark: { build: { lacking_ops: 7 } as never } }], 'held-rebuild=7'],
   ])('fails for %s', (_what, months, accept) => {
     expect(decide(...months).verdict.failure?.accept).toBe(accept);
@@ -156,6 +180,12 @@ describe('INV-3: the verdict', () => {
     const adviceFor = (month: Month) => decide(HONEST, { ...month, previous: SILENT }).verdict.warnings[0]?.message;
     expect(adviceFor({ response })).toMatch(/--close-before 2025-02-01; but .* bills resent events twice$/);
     expect(adviceFor(HONEST)).toMatch(/--close-before 2025-02-01$/);
+  });
+
+  test('fails for a month without a payer, however many other groups it has', () => {
+    const facts = factsOf(HONEST, HONEST);
+    const rows = ['small', 'large'].map((model) => ({ ...facts.own.rows[0]!, keys: [null, model] }));
+    expect(decideInvoice({ ...facts, own: { ...facts.own, rows } }).verdict.failure?.accept).toBe('empty=1');
   });
 
   test('cannot be accepted for a warning without a count', () => {
@@ -200,6 +230,23 @@ describe('INV-1: the invoice', () => {
       '{"period":"2025-01-01/2025-02-01","adjustment":true,"customer":null,"count":1,"sum":{"price":0}}',
     ]);
     expect(decide(HONEST, { previous }, HONEST).invoice.rows).toHaveLength(1);
+  });
+
+  test('does not charge an earlier period for a sum that was added later', () => {
+    const facts = factsOf(HONEST, WITH_COST);
+    const open = facts.open.map((usage) => ({
+      ...usage,
+      rows: usage.rows.map((row) => ({ ...row, amounts: { ...row.amounts, 'sum.cost': '7' } })),
+    }));
+    expect(decideInvoice({ ...facts, open }).invoice.rows).toEqual(facts.own.rows);
+  });
+
+  test('saves the rejects that were searched, and a closing that an earlier invoice has made', () => {
+    const facts = factsOf(HONEST, { unstored: { rejectsThrough: 7n } });
+    expect(decideInvoice({ ...facts, closeBefore: '2025-01-01' }).invoice.header).toMatchObject({
+      close_before: '2025-01-01',
+      accepted: { rejects_through: '7' },
+    });
   });
 
   test('saves no count for an honest month', () => {

@@ -118,6 +118,18 @@ describe('a file', () => {
     expect(rig.archive.stored).toEqual(files);
   });
 
+  test('LIF-10: is removed if an erasure has taken only its first op meanwhile', async () => {
+    const { lifetime } = rig.parts;
+    const { stream } = lifetime;
+    // On DynamoDB an erasure may land long after it has read the head.
+    beforeSaving('list', async () => {
+      await hold('late', 0n);
+      lifetime.stream = async (name) => ({ ...(await stream(name)), erasedThrough: 1n });
+    });
+    await rig.cut('s', ARCHIVE);
+    expect([...rig.archive.stored.keys()].filter((name) => name.endsWith('.gz'))).toEqual([]);
+  });
+
   test('PAR-1: of a partition is not stored before the layout, without which it cannot be recovered', async () => {
     await writeLayout(rig.log, '0.calls', 2);
     await rig.push(10, 'op', '0.calls~1of2');

@@ -96,6 +96,15 @@ test('LIF-5: a fault in one stream, or in the read of a whole page, holds up no 
   expect([await rig.floor('s'), await rig.floor('t')]).toEqual([0n, 6n]);
 });
 
+test('LIF-8: the ids of cut ops are forgotten in a stream that gets no more ops', async () => {
+  const rule = { ops: 1, ids: '2h' };
+  await rig.push(10);
+  await rig.retain(rule);
+  expect([await rig.floor(), await rig.push(1)]).toEqual([4n, [1n]]);
+  await rig.retain(rule, 2 * HOUR);
+  expect(await rig.push(1)).toEqual([11n]);
+});
+
 describe('LIF-10: the files that an erasure has left', () => {
   const segmentFiles = () => [...rig.archive.stored.keys()].filter((name) => name.endsWith('.gz'));
 

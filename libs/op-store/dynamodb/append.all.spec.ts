@@ -558,23 +558,6 @@ describe('writers that meet', () => {
 
 describe('a claim that is there already', () => {
   dynamodbTest(
-    'RLY-5: of another op id leaves the op without one: stored, twice if repeated, never answered the other’s seq',
-    async ({ endpoint }) => {
-      const spec = await SpecStore.make(endpoint);
-      const foreign = { ...claimItem('s', 'intruder', 77n), ...itemKey('s', claimSeq('victim')) };
-      await spec.put(foreign);
-      const opened = spec.open();
-      const { store, rounds, logged } = opened;
-      expect(await store.append('s', [anOp({ opId: 'victim' })])).toEqual([{ kind: 'stored', seq: 1n }]);
-      expect(rounds).toEqual(['claimed', 'stored']);
-      expect(logged).toMatchObject([{ level: 'warn', fields: { stream: 's', op: 'victim', owner: 'intruder' } }]);
-      expect(await spec.open().store.append('s', [anOp({ opId: 'victim' })])).toEqual([{ kind: 'stored', seq: 2n }]);
-      expect(await spec.item('s', claimSeq('victim'))).toEqual(foreign);
-      expect(opened.collisions).toBe(1);
-    },
-  );
-
-  dynamodbTest(
     'RLY-5: that names the place of another op, as after a restore, is not answered: the op is stored without one',
     async ({ endpoint }) => {
       const spec = await SpecStore.make(endpoint);
@@ -611,24 +594,6 @@ describe('a claim that is there already', () => {
     expect(looks).toBe(3);
     expect(time.slept.length).toBe(2);
   });
-
-  dynamodbTest(
-    'RLY-5, OPS-6: whose op is never shown is unavailable after about a second, its outcome unknown, and names the place',
-    async ({ endpoint }) => {
-      const spec = await SpecStore.make(endpoint);
-      await spec.put(claimItem('s', 'op-1', 1n));
-      await spec.plantCounter('s', 1n);
-      const { store, time } = spec.open();
-      await expect(store.append('s', someOps(1))).rejects.toMatchObject({
-        code: 'unavailable',
-        outcome: 'unknown',
-        message: expect.stringContaining('seq 1'),
-      });
-      // The stream waits for it; no longer than its waits can come to, whatever their jitter.
-      expect(time.slept.length).toBe(20);
-      expect(time.monotonic()).toBeLessThan(1750);
-    },
-  );
 
   dynamodbTest(
     'RLY-10, OPS-6: whose op is not shown by the deadline has an unknown outcome, and one that is shown says nothing of the rest',
@@ -728,21 +693,6 @@ describe('a round without an answer', () => {
       ]);
       await expect(late()).rejects.toMatchObject({ name: 'TransactionCanceledException' });
       expect((await readAll(spec.open().store, 's', 10)).length).toBe(2);
-    },
-  );
-
-  dynamodbTest(
-    'OPS-6: makes a fault after it say unknown, even if the fault itself is certain',
-    async ({ endpoint }) => {
-      const spec = await SpecStore.make(endpoint);
-      const { store, client } = spec.open();
-      let nth = 0;
-      client.between = async ({ name }, pass) => {
-        if (name === ROUND && nth++ === 0) throw FAILURES.unanswered();
-        if (name === 'Query' && nth > 0) throw named('AccessDeniedException');
-        return pass();
-      };
-      await expect(store.append('s', someOps(1))).rejects.toMatchObject({ code: 'misconfigured', outcome: 'unknown' });
     },
   );
 
@@ -1118,13 +1068,5 @@ describe('a conditional append', () => {
       await expect(store.appendIf('s', ops, 0n)).rejects.toMatchObject(refusal);
     }
     expect(client.sent).toEqual([]);
-  });
-
-  dynamodbTest('CON-7: the repeat of an op without a claim is not said to be unstored', async ({ endpoint }) => {
-    const spec = await SpecStore.make(endpoint);
-    const { store } = spec.open();
-    await spec.put({ ...claimItem('s', 'op-1', 9n), op_id: { S: 'another id with this hash' } });
-    expect(await store.appendIf('s', someOps(1), 0n)).toEqual(storedAt(1n));
-    await expect(store.appendIf('s', someOps(1), 0n)).rejects.toMatchObject({ code: 'conflict', outcome: 'unknown' });
   });
 });

@@ -7,6 +7,12 @@ import type { Between, OpenedStore, Sent } from '../testing/dynamodb/store.ts';
 
 const dynamodbTest = serverTests('dynamodb');
 
+dynamodbTest('RLY-9: a page that has reached its bytes ends, although more ops follow', async ({ endpoint }) => {
+  const { store, client } = (await withOps(endpoint, [1, 2, 3], 3n)).open();
+  client.between = (_, pass) => (client.sent.length > 1 ? Promise.reject(new Error('a second Query')) : pass());
+  expect(await store.read('s', 0n, 2, 1)).toMatchObject({ ops: [{ seq: 1n }], next: 1n });
+});
+
 describe('a hole', () => {
   dynamodbTest(
     'RLY-9: that is burned is judged once with the op above it as a witness, remembered, counted and logged',

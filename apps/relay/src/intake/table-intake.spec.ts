@@ -53,3 +53,17 @@ test('QRY-8: the list of dead letters has the arrival of those that are events',
   const { dead_letters } = (await get('dead-letters/0')) as { dead_letters: { arrived_at?: string }[] };
   expect(dead_letters.map(({ arrived_at }) => arrived_at)).toEqual([event.receivedTimestamp, undefined]);
 });
+
+test("SEC-1: a dead letter's id does not reach the queue of another tenant", async () => {
+  const { broker } = relay;
+  const queueName = 'acme.calls~1of2';
+  await broker.openQueue(queueName, 1n << 20n);
+  await broker.publish({ queueName, table: 'calls' }, Buffer.from('secret'));
+  const consumer = await broker.consume(queueName, { name: 'spec', ackWaitMs: 60_000 });
+  for (const delivery of await consumer.fetch(1, 0)) await consumer.deadLetter(delivery, 'refused');
+  const ask = (method: string, tenant: string, end = '') =>
+    fetch(`${relay.url}/v1/dead-letters/${tenant}/${queueName}:1${end}`, { method });
+  const refusals = [await ask('GET', '0'), await ask('POST', '0', '/replay'), await ask('DELETE', '0')];
+  expect(refusals.map(({ status }) => status)).toEqual([404, 404, 404]);
+  expect(await (await ask('GET', 'acme')).json()).toMatchObject({ body: 'secret' });
+});
