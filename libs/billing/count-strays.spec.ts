@@ -1,0 +1,31 @@
+import { type JsonObject, readJson } from '@tidemark/wire';
+import { countStrays } from './count-strays.ts';
+import type { RunQuery } from './result.ts';
+import { factsOf, NO_STRAYS } from './testing/facts.ts';
+
+const EVENTS = [
+  { customer: 'acme', time: null },
+  { customer: 'b', time: null },
+  { customer: 'b', time: null },
+  { customer: 'b', time: '2024-06-01' },
+  { customer: 'acme', time: '2027-01-10' },
+];
+
+const run: RunQuery = async ({ where, from = '0000', to = '9999' }) => {
+  const selected = EVENTS.filter(({ customer }) => where?.includes(`"${customer}"`) ?? true);
+  const count = selected.filter(({ time }) => time !== null && from <= time && time < to).length;
+  const undated = selected.filter(({ time }) => time === null).length;
+  const rows = [readJson(JSON.stringify({ count })) as JsonObject];
+  return { rows, body: { more: false, undated, warnings: [] }, warning: null };
+};
+
+test('INV-3: accepted events that a new filter or the passing time leaves out are counted, as is the history', async () => {
+  const accepted = { strays: { found: { ...NO_STRAYS, undated: 3n, future: 1n }, futureFrom: '2027-01-02' } };
+  const { job, ledger } = factsOf(accepted, { query: { where: '{"customer":"acme"}' } });
+  expect(await countStrays(run, job.query, ledger.headers, Date.parse('2026-02-01'))).toMatchObject({
+    found: { undated: 1n, future: 0n },
+    left: { undated: 2n, future: 1n },
+    history: 0n,
+    historyOfLast: 1n,
+  });
+});
