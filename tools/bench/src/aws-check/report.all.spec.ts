@@ -31,6 +31,7 @@ test('the verdict names each situation that no process has counted', () => {
 });
 
 test('work that ends after an interruption changes neither the verdict nor the checks', async () => {
+  jest.spyOn(console, 'error').mockImplementation(() => {});
   const report = new Report();
   await report.check('it works', () => report.end('interrupted'));
   report.end(null);
