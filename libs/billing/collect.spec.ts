@@ -29,6 +29,9 @@ class Site {
   watermark = { epoch: 1, revisions: { '(totals)': 1 }, void: [] as object[] };
   ends: Record<string, object> = {};
   letters: object[] = [];
+  intake: object = {};
+  /** What each wait for the fold has asked for. */
+  readonly foldGoals: (bigint | 'head')[] = [];
   changeBody: (parameters: QueryParameters) => Partial<Body> = () => ({});
 
   /** Collects the facts of the last month, from January 2025 on. The earlier months are billed. */
@@ -43,14 +46,21 @@ class Site {
       waitForQueue() {},
       listDeadLetters: () => this.letters,
       fetchDeadLetter: () => 'denied',
-      fetchIntake: () => ({ has_rejects: false, former_dead_letters: 0, queue_losses: [], restores: [] }),
+      fetchIntake: () => ({
+        has_rejects: false,
+        former_dead_letters: 0,
+        queue_losses: [],
+        restores: [],
+        ...this.intake,
+      }),
+      fetchEndsIfAllowed: () => null,
       fetchEnds: (stream: string) => ({ head: 7, ...this.ends[stream] }),
       isBeingReplaced: () => this.isReplacing,
     });
     const { waitForRebuild, ...fold } = this.#slow<FoldReader & { waitForRebuild(): Promise<void> }>({
       query: (_: unknown, parameters: QueryParameters, head: bigint | null) => this.#query(parameters, head),
       fetchWatermark: () => structuredClone(this.watermark),
-      waitForFold() {},
+      waitForFold: (_: unknown, through: bigint | 'head') => this.foldGoals.push(through),
       waitForRebuild() {},
     });
     return {
@@ -132,6 +142,21 @@ describe('QRY-8: the wait', () => {
     expect(new Set(site.queries.slice(1).map(({ head }) => head))).toEqual(new Set([7n]));
   });
 
+  test('covers the heads of all partitions, and no query asks for the seq of the table itself', async () => {
+    const site = siteAt();
+    site.ends = { '0.calls': { partitions: 2 } };
+    await site.collect();
+    expect(site.foldGoals).toEqual(['head']);
+    expect(new Set(site.queries.map(({ head }) => head))).toEqual(new Set([null]));
+  });
+
+  test('goes on for as long as the responses come from a rebuild', async () => {
+    const site = siteAt();
+    site.changeBody = () => (site.queries.length <= 3 ? { rebuilding: true } : {});
+    await site.collect();
+    expect(site.calls.filter((name) => name === 'waitForRebuild')).toHaveLength(3);
+  });
+
   test('lasts until the end of a period by arrival is a minute old, except in a draft of a running period', async () => {
     const byArrival = () => ({ scope: { arrived_from: '2025-02-01T00:00:00Z' }, cutoff: '2025-03-01T00:00:00Z' });
     for (const [startMs, queuedMs] of [
@@ -163,6 +188,45 @@ describe('QRY-8: the wait', () => {
     expect(await found({}, { closeBefore: '2025-02-01' })).toMatchObject(listing('3'));
     const accepted = { unstored: { warnings: await found({}, {}) } };
     expect(await found(accepted, { closeBefore: '2025-02-01' })).toEqual([]);
+  });
+});
+
+describe('QRY-8: the search outside the log', () => {
+  const [JANUARY, FEBRUARY] = ['2025-01-10T00:00:00Z', '2025-02-10T00:00:00Z'];
+  const letterAt = (time: string) => ({ id: 1, table: 'calls', arrived_at: time, parked_at: time });
+  const LOSSES: [string, (time: string) => Partial<Site>][] = [
+    ['dead-letters', (time) => ({ letters: [letterAt(time)] })],
+    ['restores', (time) => ({ intake: { restores: [time] } })],
+    ['queue-losses', (time) => ({ intake: { queue_losses: [time] } })],
+  ];
+  const search = async (state: Partial<Site>, ...months: Month[]) =>
+    (await Object.assign(siteAt(), state).collect(months)).unstored.warnings;
+
+  test.each(LOSSES)('skips accepted %s, but not later ones', async (cause, stateAt) => {
+    const accepted = { unstored: { warnings: await search(stateAt(JANUARY), {}) } };
+    expect(await search(stateAt(JANUARY), accepted, {})).toEqual([]);
+    expect(await search(stateAt(FEBRUARY), accepted, {})).toMatchObject([{ cause, count: 1n }]);
+  });
+
+  test.each(LOSSES)('finds %s of an open period that had another filter', async (cause, stateAt) => {
+    expect(await search(stateAt(JANUARY), only('acme'), only('b'))).toMatchObject([{ cause, count: 1n }]);
+  });
+
+  test('does not take the time at which a letter was parked for its arrival', async () => {
+    const site = siteAt();
+    site.changeBody = () => ({ scope: { arrived_from: '2025-01-01T00:00:00Z' }, cutoff: '2025-02-01T00:00:00Z' });
+    site.letters = [{ id: 1, table: 'calls', parked_at: FEBRUARY }];
+    expect((await site.collect([{}])).unstored.warnings).toMatchObject([{ cause: 'dead-letters' }]);
+  });
+
+  test('reports a single dead letter of the former broker', async () => {
+    expect(await search({ intake: { former_dead_letters: 1 } }, {})).toMatchObject([{ cause: 'dead-letters' }]);
+  });
+
+  test('includes the rejects if the relay does not say whether there are any', async () => {
+    expect(await search({ intake: { has_rejects: undefined } }, {})).toEqual([
+      { message: expect.stringContaining('the rejects of calls were not checked') },
+    ]);
   });
 });
 

@@ -1,6 +1,8 @@
+import { MemoryArchive } from '@tidemark/archive/testing';
 import { type WarningCause, writeJson } from '@tidemark/wire';
 import { decideInvoice } from './decide.ts';
 import { decodeInvoice, encodeInvoice, writeRows } from './file.ts';
+import { readLedger, saveInvoice } from './folder.ts';
 import type { UnstoredWarning } from './search.ts';
 import { COLUMNS, factsOf, type Month, NO_STRAYS } from './testing/facts.ts';
 
@@ -262,5 +264,32 @@ describe('INV-1: the invoice', () => {
       definition: { revision: 1, void: VOID.watermark.void, total: '{"by":["customer"]}' },
       accepted: { counts: { '2025-02-01/2025-03-01 missing.price': '2' }, ids: ['restore 2025-02-10'] },
     });
+  });
+});
+
+describe('INV-1: the saved invoices', () => {
+  const read = (place: MemoryArchive) => readLedger(place, (work) => work(() => {}));
+
+  /** Saves the invoice of the last month, decided on what the folder has. */
+  async function bill(place: MemoryArchive, ...months: Month[]) {
+    const { invoice } = decideInvoice({ ...factsOf(...months), ledger: await read(place) });
+    await saveInvoice(place, invoice);
+    return invoice.rows.map(({ period }) => period);
+  }
+
+  test('include their adjustments, so a late event is billed once', async () => {
+    const place = new MemoryArchive();
+    const late: Month = { previous: { lines: [['acme', 2, '3.00']] } };
+    await bill(place, {});
+    expect(await bill(place, {}, late)).toEqual(['2025-02-01/2025-03-01', '2025-01-01/2025-02-01']);
+    expect(await bill(place, {}, late, {})).toEqual(['2025-03-01/2025-04-01']);
+  });
+
+  test('are refused if one was written after another version of the one before', async () => {
+    const place = new MemoryArchive();
+    await bill(place, {});
+    await bill(place, {}, {});
+    await place.put('000001.json', encodeInvoice(decide({ lines: [['acme', 2, '3.00']] }).invoice));
+    await expect(read(place)).rejects.toThrow('was written after another 000001.json');
   });
 });

@@ -1,5 +1,5 @@
 import { Concerns } from '@tidemark/fold/concerns';
-import { findRejects } from './rejects.ts';
+import { findRejects, identifyReject } from './rejects.ts';
 import type { Search } from './search.ts';
 
 const JANUARY = { field: 'time', zone: 'UTC', from: '2025-01-01T00:00:00Z', to: '2025-02-01T00:00:00Z' };
@@ -36,6 +36,14 @@ test('QRY-8: a reject of a later period waits for its own invoice, which also no
   expect(await search(times, BOTH, 0, reviewed)).toMatchObject(once);
   expect(await search(times, BOTH, 3, reviewed)).toMatchObject(once);
   expect((await search(times, BOTH, 4, reviewed)).warnings).toMatchObject([{ cause: 'deleted-rejects', count: 1n }]);
+});
+
+test('QRY-8: of several rejects of a later period, the first ends what counts as reviewed', async () => {
+  expect((await search(['2025-01-05', '2025-02-02', '2025-02-03'], JANUARY)).rejectsThrough).toBe(1n);
+});
+
+test('QRY-8: an accepted reject does not cover the same record when it arrives again', () => {
+  expect(identifyReject('{}', '2025-01-05')).not.toBe(identifyReject('{}', '2025-02-05'));
 });
 
 test('the warning stays short for any number of rejects', async () => {

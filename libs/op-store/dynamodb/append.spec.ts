@@ -94,3 +94,31 @@ dynamodbTest(
     expect(rounds).toEqual(['unanswered', 'throttled']);
   },
 );
+
+dynamodbTest('OPS-6: a refused retry of an unanswered attempt leaves the outcome unknown', async ({ endpoint }) => {
+  const spec = await SpecStore.make(endpoint);
+  const CancellationReasons = [{ Code: 'TransactionConflict' }, { Code: 'None' }, { Code: 'None' }];
+  for (const name of ['ThrottlingException', 'TransactionCanceledException']) {
+    const { store, client, rounds } = spec.open();
+    client.between = async (sent, pass) => {
+      if (rounds.length > 0) throw named('AccessDeniedException');
+      if (sent.name === ROUND) throw Object.assign(named(name), { CancellationReasons, $metadata: { attempts: 2 } });
+      return pass();
+    };
+    await expect(store.append('s', someOps(1))).rejects.toMatchObject({ code: 'misconfigured', outcome: 'unknown' });
+  }
+});
+
+dynamodbTest('OPS-6: an op that is too large fails the append, also after others are stored', async ({ endpoint }) => {
+  const { store } = (await SpecStore.make(endpoint)).open();
+  const ops = [anOp({ opId: 'small' }), anOp({ opId: 'large', value: 'x'.repeat(410 * 1024) })];
+  await expect(store.append('s', ops)).rejects.toMatchObject({ code: 'too_large', outcome: 'partly' });
+});
+
+dynamodbTest('RLY-5: an op is stored if its claim names the seq of another op', async ({ endpoint }) => {
+  const spec = await SpecStore.make(endpoint);
+  const { store } = spec.open();
+  await store.append('s', [anOp({ opId: 'other' })]);
+  await spec.put(claimItem('s', 'op-1', 1n));
+  expect(await store.append('s', someOps(1))).toEqual([{ kind: 'stored', seq: 2n }]);
+});
