@@ -29,6 +29,7 @@ class Site {
   watermark = { epoch: 1, revisions: { '(totals)': 1 }, void: [] as object[] };
   ends: Record<string, object> = {};
   letters: object[] = [];
+  wholeLetter: object | 'denied' = 'denied';
   intake: object = {};
   /** What each wait for the fold has asked for. */
   readonly foldGoals: (bigint | 'head')[] = [];
@@ -45,7 +46,7 @@ class Site {
       fetchTime: () => this.time.now() + this.relayAheadMs,
       waitForQueue() {},
       listDeadLetters: () => this.letters,
-      fetchDeadLetter: () => 'denied',
+      fetchDeadLetter: () => this.wholeLetter,
       fetchIntake: () => ({
         has_rejects: false,
         former_dead_letters: 0,
@@ -219,6 +220,14 @@ describe('QRY-8: the search outside the log', () => {
     expect((await site.collect([{}])).unstored.warnings).toMatchObject([{ cause: 'dead-letters' }]);
   });
 
+  test('finds the dead letter of a reject that arrived before the period, and is dated in it', async () => {
+    const letter = { ...letterAt('2024-12-31T23:00:00Z'), table: 'calls_rejected' };
+    const data = { id: '0'.repeat(64), error: 'wrong', text: JSON.stringify({ time: JANUARY }) };
+    const body = JSON.stringify({ table_name: letter.table, received_timestamp: letter.arrived_at, data });
+    const state = { letters: [letter], wholeLetter: { ...letter, body } };
+    expect(await search(state, {})).toMatchObject([{ cause: 'dead-letters', count: 1n }]);
+  });
+
   test('reports a single dead letter of the former broker', async () => {
     expect(await search({ intake: { former_dead_letters: 1 } }, {})).toMatchObject([{ cause: 'dead-letters' }]);
   });
@@ -319,6 +328,23 @@ test('INV-3: events without a customer are a warning, in every period', async ()
   const { own, open } = await site.collect();
   const warnings = [{ cause: 'ungrouped', field: 'customer', count: 1n }];
   expect([own, ...open]).toMatchObject([{ warnings }, { warnings }]);
+});
+
+test('INV-3: with a filter, events that have neither a customer nor a time are a warning', async () => {
+  const site = siteAt();
+  const undated = { cause: 'undated', count: 2, message: '' } as const;
+  site.changeBody = ({ where }) => (where?.includes('null') ? { warnings: [undated] } : {});
+  expect((await site.collect([only('acme')])).own.warnings).toMatchObject([{ cause: 'ungrouped', count: 2n }]);
+});
+
+test('INV-3: usage that a new filter leaves out is unknown, not zero, if the total cannot count it', async () => {
+  const site = siteAt();
+  site.changeBody = ({ by }) => {
+    if (by?.includes('plan')) throw new RefusedQuery('usage', 'by: too many groups');
+    return {};
+  };
+  const { own } = await site.collect([{ query: { where: '{"plan":"paid"}' } }, only('acme')]);
+  expect(own.leftOut).toBeNull();
 });
 
 test('INV-3: the erasures of a table include those of all its partitions', async () => {

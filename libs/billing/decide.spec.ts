@@ -293,3 +293,11 @@ describe('INV-1: the saved invoices', () => {
     await expect(read(place)).rejects.toThrow('was written after another 000001.json');
   });
 });
+
+test('INV-1: the groups of a missing key and of an empty one are adjusted separately', () => {
+  const both = (count: number) => ({ lines: [null, ''].map((key) => [key, count, '1'] as const) });
+  expect(decide(both(1), { previous: both(2) }).invoice.rows.slice(1)).toMatchObject([
+    { keys: [null], amounts: { count: '1' } },
+    { keys: [''], amounts: { count: '1' } },
+  ]);
+});

@@ -109,6 +109,17 @@ dynamodbTest('OPS-6: a refused retry of an unanswered attempt leaves the outcome
   }
 });
 
+dynamodbTest('OPS-6: a throttled round after an unanswered one leaves the outcome unknown', async ({ endpoint }) => {
+  const { store, client, rounds } = (await SpecStore.make(endpoint)).open();
+  client.between = async ({ name }, pass) => {
+    if (rounds.length === 2) throw named('AccessDeniedException');
+    if (name === ROUND) throw named(rounds.length === 0 ? 'TimeoutError' : 'ThrottlingException');
+    return pass();
+  };
+  await expect(store.append('s', someOps(1))).rejects.toMatchObject({ code: 'misconfigured', outcome: 'unknown' });
+  expect(rounds).toEqual(['unanswered', 'throttled']);
+});
+
 dynamodbTest('OPS-6: an op that is too large fails the append, also after others are stored', async ({ endpoint }) => {
   const { store } = (await SpecStore.make(endpoint)).open();
   const ops = [anOp({ opId: 'small' }), anOp({ opId: 'large', value: 'x'.repeat(410 * 1024) })];
@@ -120,5 +131,6 @@ dynamodbTest('RLY-5: an op is stored if its claim names the seq of another op', 
   const { store } = spec.open();
   await store.append('s', [anOp({ opId: 'other' })]);
   await spec.put(claimItem('s', 'op-1', 1n));
+  expect(await store.seqOf('s', 'op-1')).toBeNull();
   expect(await store.append('s', someOps(1))).toEqual([{ kind: 'stored', seq: 2n }]);
 });

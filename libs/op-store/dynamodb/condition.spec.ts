@@ -3,6 +3,7 @@ import { SeededRandom } from '@tidemark/kernel/testing';
 import { claimSeq } from '@tidemark/wire';
 import { SleptTime, SpecClient } from '../testing/dynamodb/store.ts';
 import { anOp } from '../testing/index.ts';
+import { readHeadState } from './condition.ts';
 import { dynamoOpStore } from './index.ts';
 import { claimItem, type Item, itemKey, opItem, toSeq } from './op-row.ts';
 
@@ -80,4 +81,25 @@ test('CON-7: a refusal rests on one snapshot of the newest op and the claims, wi
     outcome: { kind: 'head_differs', head: 2n },
     asked: [[2n, claimSeq('mine')]],
   });
+});
+
+test.each([
+  [0n, true],
+  [2n, false],
+])('CON-7: missing seqs count as burned only if no cut takes them meanwhile (floor %s)', async (floorAfter, isMet) => {
+  const table = {
+    name: 'ops',
+    client: { send: async () => ({ Responses: [{ Item: counterAt(2n) }] }) },
+    counter: async () => ({ next: 2n }),
+    top: async () => 0n,
+  } as never;
+  let floor = 0n;
+  const reader = {
+    floor: async () => floor,
+    async burnedThrough() {
+      floor = floorAfter;
+      return 2n;
+    },
+  };
+  expect(await readHeadState({ table, reader }, 's', [], 1n, {})).toMatchObject({ head: 2n, isMet });
 });

@@ -5,6 +5,7 @@ import { sqlitePlace } from '@tidemark/lifetime/testing/sqlite';
 import { Layouts } from '@tidemark/op-store';
 import { MemoryOpStore, writeLayout } from '@tidemark/op-store/testing';
 import type { FastifyRequest } from 'fastify';
+import { overwritingAll } from '../log/overwrite.ts';
 import { LifetimeController } from './lifetime.controller.ts';
 import { StreamsController } from './streams.controller.ts';
 
@@ -40,9 +41,9 @@ test('LIF-7: a recovery does not skip a missing file unasked', async () => {
   await rig.retain({});
   rig.archive.stored.delete(segmentFiles()[1]!);
   const adopt = (await rig.parts.lifetime.log())!.id;
-  await expect(lifetimeOf(await rig.beside(sqlitePlace())).recover({ adopt }, requestOf())).rejects.toThrow(
-    'seqs 5 to 8',
-  );
+  const controller = lifetimeOf(await rig.beside(sqlitePlace()));
+  for (const query of [{ adopt }, { adopt, skip_missing: 'false' }])
+    await expect(controller.recover(query, requestOf())).rejects.toThrow('seqs 5 to 8');
 });
 
 test('OPS-10: the head and the erasures of a stream come from the primary, unless a stale head will do', async () => {
@@ -54,4 +55,13 @@ test('OPS-10: the head and the erasures of a stream come from the primary, unles
   const streams = new StreamsController(log, { warn() {} }, null, parts, {} as never, layouts, standby);
   expect(await streams.head('s', {})).toMatchObject({ head: 2n, erased_through: 2n });
   expect(await streams.head('s', { stale: '1' })).toMatchObject({ head: 0n });
+});
+
+test('ERA-4: a store that fails to overwrite erased bytes is reported, also if another succeeds', async () => {
+  const stores = [
+    { overwriteRemoved: async () => null },
+    { overwriteRemoved: () => Promise.reject(new Error('away')) },
+  ];
+  const log = overwritingAll(rig.log, stores, { sleep: async () => {} });
+  expect(await log.overwriteRemoved?.('s')).toContain('away');
 });
