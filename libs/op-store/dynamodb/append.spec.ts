@@ -1,4 +1,5 @@
 // What an append reports about its ops when something goes wrong. The other cases are in append.all.spec.ts.
+import { setImmediate } from 'node:timers/promises';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { claimSeq } from '@tidemark/wire';
 import { SpecStore } from '../testing/dynamodb/store.ts';
@@ -134,3 +135,27 @@ dynamodbTest('RLY-5: an op is stored if its claim names the seq of another op', 
   expect(await store.seqOf('s', 'op-1')).toBeNull();
   expect(await store.append('s', someOps(1))).toEqual([{ kind: 'stored', seq: 2n }]);
 });
+
+dynamodbTest(
+  'RLY-7b: an append stays above the ops of another writer, if the counter is lost before its slow read arrives',
+  async ({ endpoint }) => {
+    const spec = await SpecStore.make(endpoint);
+    await spec.plant('s', 1n, anOp({ opId: 'old' }));
+    await spec.plantCounter('s', 4n);
+    const { store, client } = spec.open();
+    client.between = async (_, readCounter) => {
+      const parallel: Promise<unknown>[] = [];
+      client.between = (_sent, pass) => {
+        const response = pass();
+        parallel.push(response);
+        return response;
+      };
+      await setImmediate();
+      await Promise.all(parallel);
+      expect(await spec.open().store.append('s', [anOp({ opId: 'rival' })])).toEqual([{ kind: 'stored', seq: 5n }]);
+      await spec.remove('s', 0n);
+      return readCounter();
+    };
+    expect(await store.append('s', someOps(1))).toEqual([{ kind: 'stored', seq: 6n }]);
+  },
+);

@@ -278,7 +278,9 @@ class Append {
     const { lifetime } = this.#options;
     // After a cut seq 1 is free, so no round would notice that the counter was lost.
     const needsTop = end.needsTop(counter) || (lifetime !== undefined && counter === 0n);
-    const planned = end.plan(counter, needsTop ? (first ?? (await this.#untilAborted(topOf))) : null);
+    // A counter below the newest op may have been lost between the parallel reads, after further appends.
+    const top = first !== null && first <= counter ? first : null;
+    const planned = end.plan(counter, needsTop ? (top ?? (await this.#untilAborted(topOf))) : null);
     const position = { ...planned, head: planned.base };
     if (lifetime === undefined) return position;
     const known = await this.#untilAborted(() => lifetime.state.base());

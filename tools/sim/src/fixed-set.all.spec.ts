@@ -1,3 +1,4 @@
+import { runSeed } from './cases/random-case.ts';
 import { plainAt49, randomCases, swarmOfOne } from './cases/random-cases.ts';
 import { runSeeds } from './run-set.ts';
 
@@ -6,6 +7,8 @@ const SEEDS = [2, 3, 4];
 
 /** Work is bounded by events. */
 const HANG_MS = 600_000;
+
+const legacy = randomCases.find(({ name }) => name === 'legacy')!;
 
 test(
   'RLY-3, RLY-4, RLY-5, RLY-6, RLY-7b, RLY-13, RLY-18: a fixed set of storms breaks no promise, and does not spare the store',
@@ -38,8 +41,18 @@ test(
 test(
   'RLY-6, RLY-7b: if the counter is lost after the last append, the next one makes every op readable again',
   async () => {
-    const legacy = randomCases.filter(({ name }) => name === 'legacy');
-    expect((await runSeeds(legacy, [1056])).failures).toEqual([]);
+    const { violations, trace } = await runSeed(legacy, 717, { traceLines: 100_000 });
+    expect(violations).toEqual([]);
+    // A change of the store's calls can give the seed another schedule. Then find one that has this case again.
+    expect(trace.some((line) => line.includes('last pusher'))).toBe(true);
+  },
+  HANG_MS,
+);
+
+test(
+  'RLY-3, RLY-7b: if the counter is lost while a relay first reads it, no op is stored below a cursor',
+  async () => {
+    expect((await runSeeds([legacy], [43_115_781])).failures).toEqual([]);
   },
   HANG_MS,
 );
