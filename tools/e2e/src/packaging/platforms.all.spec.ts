@@ -1,7 +1,7 @@
 // What Linux can check of other platforms. The job `platforms` of the workflow runs on the real ones.
 import { fork, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { STOP_MESSAGE } from '@tidemark/kernel';
 import { newSite, type Site } from '../testing/launcher.ts';
@@ -72,6 +72,28 @@ test.each([
   const args = ['-e', script, inSite('tools/launcher/install.mjs')];
   const { status, stderr } = runAs('darwin', args, { PATH: site.folder });
   expect([status, stderr.includes('npm ci')]).toEqual([0, result === 'installs again']);
+});
+
+test('two commands that install the same package on demand at once both get it whole', () => {
+  const inSite = (file: string) => path.join(site.folder, file);
+  cpSync(path.join(root, 'tools/launcher'), inSite('tools/launcher'), { recursive: true });
+  writeFileSync(inSite('package.json'), JSON.stringify({ onDemand: { rare: '1.0.0' } }));
+  spawnSync('mkfifo', [inSite('meeting')]);
+  // It waits for the other call. Like npm, it fails if that one writes to the same folder.
+  const npm = `#!/bin/sh
+    if mkdir first; then echo > meeting; else cat meeting; fi
+    mkdir "$3/node_modules" && touch "$3/node_modules/rare"`;
+  writeFileSync(inSite('npm'), npm, { mode: 0o755 });
+  const script = `const { onDemandFolder } = require(process.argv[1]);
+    const folders = [onDemandFolder(['rare']), onDemandFolder(['rare'])];
+    Promise.all(folders).then((both) => both.forEach((folder) => console.log(folder)))`;
+  const args = ['-e', script, inSite('tools/launcher/install.mjs')];
+  const { status, stdout, stderr } = runAs('linux', args, { PATH: `${site.folder}:${process.env['PATH']}` });
+  expect([status, stderr]).toEqual([0, '']);
+  const [first, second] = stdout.trim().split('\n').slice(-2) as [string, string];
+  expect(second).toBe(first);
+  expect(readdirSync(path.join(first, 'node_modules'))).toEqual(['rare']);
+  expect(readdirSync(path.dirname(first))).toEqual([path.basename(first)]);
 });
 
 test('tests and benchmarks get neither the AWS credentials nor the settings of the shell', () => {
