@@ -31,6 +31,8 @@ test(
     const backup = path.join(site.folder, 'backup');
     await site.start('ingest', 'relay', 'fold-worker');
     await site.post(withIds('a', 1));
+    // A restore cannot verify a log without streams, so the event must have left the queue.
+    expect(await site.stored()).toHaveLength(1);
     expect(await site.tidemark('backup', backup)).toMatchObject({ code: 0 });
     await site.post(withIds('a', 3));
     await site.stop();
