@@ -308,7 +308,7 @@ describe('a stream that was written by others', () => {
       });
       expect(await store.append('s', someOps(1))).toEqual([{ kind: 'stored', seq: 3n }]);
       expect(rounds).toEqual([end, 'stored']);
-      expect(client.counts()).toEqual({ Query: 3 + 2, [ROUND]: 2 });
+      expect(client.counts()).toEqual({ Query: 2 + 2, [ROUND]: 2 });
       expect(await spec.item('s', 1n)).toBeUndefined();
     });
 

@@ -136,26 +136,33 @@ dynamodbTest('RLY-5: an op is stored if its claim names the seq of another op', 
   expect(await store.append('s', someOps(1))).toEqual([{ kind: 'stored', seq: 2n }]);
 });
 
-dynamodbTest(
-  'RLY-7b: an append stays above the ops of another writer, if the counter is lost before its slow read arrives',
-  async ({ endpoint }) => {
-    const spec = await SpecStore.make(endpoint);
-    await spec.plant('s', 1n, anOp({ opId: 'old' }));
-    await spec.plantCounter('s', 4n);
-    const { store, client } = spec.open();
-    client.between = async (_, readCounter) => {
-      const parallel: Promise<unknown>[] = [];
-      client.between = (_sent, pass) => {
-        const response = pass();
-        parallel.push(response);
-        return response;
+for (const { damage, newest, left } of [
+  { damage: 'lost', newest: 1n, left: null },
+  { damage: 'lost, and the stream had no op', newest: null, left: null },
+  { damage: 'lowered to the newest op', newest: 1n, left: 1n },
+  { damage: 'lowered to a burned seq', newest: 1n, left: 3n },
+])
+  dynamodbTest(
+    `RLY-7b: an append stays above another writer's op, if its slow read finds the counter ${damage}`,
+    async ({ endpoint }) => {
+      const spec = await SpecStore.make(endpoint);
+      if (newest !== null) await spec.plant('s', newest, anOp({ opId: 'old' }));
+      await spec.plantCounter('s', 4n);
+      const { store, client } = spec.open();
+      const otherCalls: Promise<unknown>[] = [];
+      client.between = async ({ input }, pass) => {
+        const readsCounter = String(input['KeyConditionExpression']).endsWith('seq = :a');
+        if (!readsCounter) {
+          const response = pass();
+          otherCalls.push(response);
+          return response;
+        }
+        await setImmediate();
+        await Promise.all(otherCalls);
+        expect(await spec.open().store.append('s', [anOp({ opId: 'rival' })])).toEqual([{ kind: 'stored', seq: 5n }]);
+        await (left === null ? spec.remove('s', 0n) : spec.plantCounter('s', left));
+        return pass();
       };
-      await setImmediate();
-      await Promise.all(parallel);
-      expect(await spec.open().store.append('s', [anOp({ opId: 'rival' })])).toEqual([{ kind: 'stored', seq: 5n }]);
-      await spec.remove('s', 0n);
-      return readCounter();
-    };
-    expect(await store.append('s', someOps(1))).toEqual([{ kind: 'stored', seq: 6n }]);
-  },
-);
+      expect(await store.append('s', someOps(1))).toEqual([{ kind: 'stored', seq: 6n }]);
+    },
+  );

@@ -264,7 +264,7 @@ class Append {
   }
 
   /**
-   * Returns the position of the next round. It costs two parallel Queries for a stream that this process never wrote.
+   * Returns the position of the next round. It costs two Queries for a stream that this process never wrote.
    * `head` is below `base` after a restore.
    */
   async #position(): Promise<RoundStart & { readonly head: bigint }> {
@@ -272,15 +272,12 @@ class Append {
     const topOf = (options: SendOptions): Promise<bigint> => this.#options.table.top(this.#stream, options);
     const counterOf = async (options: SendOptions): Promise<bigint> =>
       end.counter ?? (await this.#options.table.counter(this.#stream, options)).next;
-    const [counter, first] = await this.#untilAborted((options) =>
-      Promise.all([counterOf(options), end.isFloored ? null : topOf(options)]),
-    );
+    const counter = await this.#untilAborted(counterOf);
     const { lifetime } = this.#options;
     // After a cut seq 1 is free, so no round would notice that the counter was lost.
     const needsTop = end.needsTop(counter) || (lifetime !== undefined && counter === 0n);
-    // A counter below the newest op may have been lost between the parallel reads, after further appends.
-    const top = first !== null && first <= counter ? first : null;
-    const planned = end.plan(counter, needsTop ? (top ?? (await this.#untilAborted(topOf))) : null);
+    // Not in parallel: an earlier read would miss ops that were stored just before the counter was lost or lowered.
+    const planned = end.plan(counter, needsTop ? await this.#untilAborted(topOf) : null);
     const position = { ...planned, head: planned.base };
     if (lifetime === undefined) return position;
     const known = await this.#untilAborted(() => lifetime.state.base());

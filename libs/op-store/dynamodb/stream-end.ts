@@ -66,17 +66,13 @@ export class CachedStreamEnd {
   isRepeated = false;
   #counter: bigint | null = null;
   #seen = 0n;
+  /** Whether the newest op was ever looked up. */
   #isFloored = false;
   #flip: bigint | null = null;
 
   /** The last known counter, or null if it has to be read. */
   get counter(): bigint | null {
     return this.#counter;
-  }
-
-  /** Whether the newest op was ever looked up. */
-  get isFloored(): boolean {
-    return this.#isFloored;
   }
 
   /**
