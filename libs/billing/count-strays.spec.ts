@@ -1,7 +1,7 @@
 import { type JsonObject, readJson } from '@tidemark/wire';
-import { countStrays } from './count-strays.ts';
+import { countStrays, NO_STRAYS } from './count-strays.ts';
 import type { RunQuery } from './result.ts';
-import { factsOf, NO_STRAYS } from './testing/facts.ts';
+import { factsOf } from './testing/facts.ts';
 
 const EVENTS = [
   { customer: 'acme', time: null },
@@ -24,7 +24,8 @@ test('INV-3: accepted events that a new filter or the passing time leaves out ar
   const { job, ledger } = factsOf(accepted, { query: { where: '{"customer":"acme"}' } });
   expect(await countStrays(run, job.query, ledger.headers, Date.parse('2026-02-01'))).toMatchObject({
     found: { undated: 1n, future: 0n },
-    left: { undated: 2n, future: 1n },
+    dropped: { undated: 2n, future: 0n },
+    left: { undated: 0n, future: 1n },
     history: 0n,
     historyOfLast: 1n,
   });

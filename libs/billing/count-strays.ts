@@ -3,7 +3,7 @@ import { highest } from '@tidemark/kernel';
 import { unlessRefused } from './error.ts';
 import type { StrayCounts, Strays } from './facts.ts';
 import type { InvoiceHeader, InvoiceQuery } from './file.ts';
-import { type InvoiceFilter, intersectFilters, isSameFilter } from './filter.ts';
+import { covers, type InvoiceFilter, intersectFilters, isSameFilter, parseFilter } from './filter.ts';
 import { compareBounds, formatDate, startOfMonth } from './period.ts';
 import { countEvents, type RunQuery } from './result.ts';
 
@@ -16,6 +16,7 @@ interface Selection {
 
 /** Unset clocks and wrong units give earlier dates than this, such as the years 1, 1970, 2000 and 2001. */
 export const HISTORY_FROM = '2002-01-01';
+export const NO_STRAYS: StrayCounts = { undated: 0n, before_2002: 0n, future: 0n };
 const YEAR_MS = 366 * 86_400_000;
 
 export async function countStrays(
@@ -35,12 +36,13 @@ export async function countStrays(
     found = await countSelected(run, selection);
   }
   const last = headers.at(-1);
+  const dropped = last ? await countDropped(run, last.query.where, selection) : NO_STRAYS;
   const left = last ? await countLeft(run, last, selection) : null;
   const countHistory = async (filter: InvoiceFilter): Promise<bigint | null> =>
     hasHistory ? unlessRefused(run({ where: filter, from: HISTORY_FROM, to: start }).then(countEvents)) : 0n;
   const history = await countHistory(where);
   const historyOfLast = last && !isSameFilter(last.query.where, where) ? await countHistory(last.query.where) : history;
-  return { found, left, history, historyOfLast, start, pastTo, futureFrom: selection.futureFrom };
+  return { found, dropped, left, history, historyOfLast, start, pastTo, futureFrom: selection.futureFrom };
 }
 
 async function countSelected(run: RunQuery, { where, pastTo, futureFrom }: Selection): Promise<StrayCounts> {
@@ -49,19 +51,30 @@ async function countSelected(run: RunQuery, { where, pastTo, futureFrom }: Selec
   return { undated: BigInt(past.body.undated), before_2002: countEvents(past), future: countEvents(future) };
 }
 
-/** Counts the events that are in the last invoice's selection, but not in this one. */
+/** Counts the events that the last invoice's filter selects, and this one does not. */
+async function countDropped(run: RunQuery, lastWhere: InvoiceFilter, selection: Selection): Promise<StrayCounts> {
+  if (covers(parseFilter(selection.where), parseFilter(lastWhere))) return NO_STRAYS;
+  const inLast = await unlessRefused(countSelected(run, { ...selection, where: lastWhere }));
+  // The total can no longer apply that filter. Then `countLeftOut` fails too, which fails the invoice.
+  if (inLast === null) return NO_STRAYS;
+  const where = intersectFilters(lastWhere, selection.where);
+  return where === null ? inLast : subtract(inLast, await countSelected(run, { ...selection, where }));
+}
+
+/** Counts the events of the last invoice's filter that were within its bounds, but are not within these. */
 async function countLeft(
   run: RunQuery,
   { query, unbilled }: InvoiceHeader,
   selection: Selection,
 ): Promise<Strays['left']> {
-  const where = intersectFilters(query.where, selection.where);
   const hasAny = [unbilled.undated, unbilled.before_2002, unbilled.future].some((count) => count !== '0');
-  if (!hasAny || where === null) return null;
-  const earlier = { ...selection, where: query.where, futureFrom: unbilled.future_from };
-  const inEarlier = await unlessRefused(countSelected(run, earlier));
-  if (inEarlier === null) return null;
-  const inBoth = await countSelected(run, { ...selection, where });
-  const left = (name: keyof StrayCounts): bigint => highest(0n, inEarlier[name] - inBoth[name]);
-  return { undated: left('undated'), before_2002: left('before_2002'), future: left('future') };
+  if (!hasAny) return null;
+  const current = { ...selection, where: query.where };
+  const inEarlier = await unlessRefused(countSelected(run, { ...current, futureFrom: unbilled.future_from }));
+  return inEarlier === null ? null : subtract(inEarlier, await countSelected(run, current));
+}
+
+function subtract(all: StrayCounts, part: StrayCounts): StrayCounts {
+  const rest = (name: keyof StrayCounts): bigint => highest(0n, all[name] - part[name]);
+  return { undated: rest('undated'), before_2002: rest('before_2002'), future: rest('future') };
 }

@@ -1,10 +1,11 @@
 import { MemoryArchive } from '@tidemark/archive/testing';
 import { type WarningCause, writeJson } from '@tidemark/wire';
+import { NO_STRAYS } from './count-strays.ts';
 import { decideInvoice } from './decide.ts';
 import { decodeInvoice, encodeInvoice, writeRows } from './file.ts';
 import { readLedger, saveInvoice } from './folder.ts';
 import type { UnstoredWarning } from './search.ts';
-import { COLUMNS, factsOf, type Month, NO_STRAYS } from './testing/facts.ts';
+import { COLUMNS, factsOf, type Month } from './testing/facts.ts';
 
 const decide = (...months: Month[]) => decideInvoice(factsOf(...months));
 const flaw = (cause: WarningCause, count: number, field?: string) => ({
@@ -153,7 +154,7 @@ describe('INV-3: the verdict', () => {
     ],
     [
       'an undated event in place of one that a new filter leaves out',
-      [undated(5), { ...ACME, strays: { ...undated(5).strays, left: { ...NO_STRAYS, undated: 1n } } }],
+      [undated(5), { ...ACME, strays: { ...undated(5).strays, dropped: { ...NO_STRAYS, undated: 1n } } }],
       'undated=1',
     ],
     ['fewer undated events after a void', [undated(5), { ...undated(4), ...VOID }], 'undated=4'],
@@ -188,6 +189,11 @@ describe('INV-3: the verdict', () => {
     const facts = factsOf(HONEST, HONEST);
     const rows = ['small', 'large'].map((model) => ({ ...facts.own.rows[0]!, keys: [null, model] }));
     expect(decideInvoice({ ...facts, own: { ...facts.own, rows } }).verdict.failure?.accept).toBe('empty=1');
+  });
+
+  test('lists dropped events without a filter if the last invoice had none', () => {
+    const { warnings } = decide(HONEST, { ...ACME, strays: { dropped: { ...NO_STRAYS, undated: 1n } } }).verdict;
+    expect(warnings).toMatchObject([{ cause: 'undated', count: 1n, query: { where: undefined } }]);
   });
 
   test('cannot be accepted for a warning without a count', () => {

@@ -57,9 +57,11 @@ export interface Usage {
 /** The matching events that belong to no period, because their time is missing, too early or far ahead. */
 export interface Strays {
   readonly found: StrayCounts;
+  /** Those that only the filter of the last invoice selects. No later invoice would report them. */
+  readonly dropped: StrayCounts;
   /**
-   * How many of the events that the last invoice counted are no longer among `found`, because the filter has changed or
-   * time has passed. Null if none of them may be.
+   * How many of the events that the last invoice counted are in neither count, because time has passed. Null if none of
+   * them may be in one.
    */
   readonly left: StrayCounts | null;
   /** From 2002 to the first period. Null if one query cannot count them. */

@@ -1,5 +1,6 @@
 // Builds the facts of an honest month, which a test then changes.
 import { parseAccepted } from '../accept.ts';
+import { NO_STRAYS } from '../count-strays.ts';
 import { decideInvoice, INVOICE_CAUSES } from '../decide.ts';
 import type { InvoiceFacts, Strays, Usage } from '../facts.ts';
 import type { Invoice, InvoiceQuery } from '../file.ts';
@@ -28,7 +29,6 @@ export interface Month extends UsageChanges {
   readonly nowMs?: number;
 }
 
-export const NO_STRAYS = { undated: 0n, before_2002: 0n, future: 0n };
 export const COLUMNS = ['period', 'adjustment', 'customer', 'count', 'sum.price'];
 const ONE_CALL: readonly Line[] = [['acme', 1, '1.50']];
 
@@ -60,6 +60,7 @@ export function factsOf(...months: readonly Month[]): InvoiceFacts {
     }),
     strays: {
       found: NO_STRAYS,
+      dropped: NO_STRAYS,
       left: NO_STRAYS,
       history,
       historyOfLast: history,

@@ -30,6 +30,8 @@ const hasRecords = ({ ledger }: Model): boolean => ledger.records.length > 0;
 const hasInvoice = ({ ledger }: Model): boolean => currentPeriod(ledger) > 0;
 const keptOf = ({ records }: Ledger): Usage[] => records.filter(({ fate }) => fate === 'kept');
 const isStored = ({ flaw }: Usage): boolean => flaw !== 'reused id' && flaw !== 'amount as text';
+const hasUnreviewedTime = ({ flaw, isExcused }: Usage): boolean =>
+  !isExcused && (flaw === 'unreadable time' || flaw === 'unset clock');
 const customersOf = ({ filter }: Ledger): readonly string[] => filter ?? CUSTOMERS;
 
 /** Two times in three, an invoice follows the action. */
@@ -109,6 +111,8 @@ export const BILLING_ACTIONS: Readonly<Record<string, Action>> = {
     async run(model, site, pick) {
       const { ledger } = model;
       if (pick([false, true])) await postUsage(model, site, pick);
+      // 0.11.0 does not report such a record if the new filter drops its customer.
+      if (!model.isUpgraded && ledger.records.some(hasUnreviewedTime)) await invoice(model, site, pick);
       const others = FILTERS.filter((filter) => filter !== ledger.filter);
       ledger.filter = pick([others[0] ?? null, pick(others)]);
       await invoice(model, site, pick);
