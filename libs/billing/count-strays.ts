@@ -54,11 +54,15 @@ async function countSelected(run: RunQuery, { where, pastTo, futureFrom }: Selec
 /** Counts the events that the last invoice's filter selects, and this one does not. */
 async function countDropped(run: RunQuery, lastWhere: InvoiceFilter, selection: Selection): Promise<StrayCounts> {
   if (covers(parseFilter(selection.where), parseFilter(lastWhere))) return NO_STRAYS;
-  const inLast = await unlessRefused(countSelected(run, { ...selection, where: lastWhere }));
+  const ofLast = { ...selection, where: lastWhere };
+  const inLast = await unlessRefused(countSelected(run, ofLast));
   // The total can no longer apply that filter. Then `countLeftOut` fails too, which fails the invoice.
   if (inLast === null) return NO_STRAYS;
   const where = intersectFilters(lastWhere, selection.where);
-  return where === null ? inLast : subtract(inLast, await countSelected(run, { ...selection, where }));
+  // The intersection of two long lists might not fit in a request, so it is sent only if needed.
+  if (where === null || Object.values(inLast).every((count) => count === 0n)) return inLast;
+  const inBoth = await countSelected(run, { ...selection, where });
+  return subtract(await countSelected(run, ofLast), inBoth);
 }
 
 /** Counts the events of the last invoice's filter that were within its bounds, but are not within these. */
@@ -70,10 +74,12 @@ async function countLeft(
   const hasAny = [unbilled.undated, unbilled.before_2002, unbilled.future].some((count) => count !== '0');
   if (!hasAny) return null;
   const current = { ...selection, where: query.where };
+  const inCurrent = await unlessRefused(countSelected(run, current));
   const inEarlier = await unlessRefused(countSelected(run, { ...current, futureFrom: unbilled.future_from }));
-  return inEarlier === null ? null : subtract(inEarlier, await countSelected(run, current));
+  return inCurrent === null || inEarlier === null ? null : subtract(inEarlier, inCurrent);
 }
 
+/** `all` must be counted after `part`, or an event that arrives in between would hide another. */
 function subtract(all: StrayCounts, part: StrayCounts): StrayCounts {
   const rest = (name: keyof StrayCounts): bigint => highest(0n, all[name] - part[name]);
   return { undated: rest('undated'), before_2002: rest('before_2002'), future: rest('future') };
