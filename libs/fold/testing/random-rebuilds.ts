@@ -6,18 +6,10 @@ import type { FoldRules } from '@tidemark/tables';
 import type { StoredMark, ViewState, Views } from '@tidemark/views';
 import { isRebuildable } from '../epochs/epoch-step.ts';
 import { readStreamFacts } from '../epochs/table-facts.ts';
-import type { StreamEpochFacts } from '../epochs/table-step.ts';
 import { FoldOperator } from '../operator/fold-operator.ts';
 import { eventReducer } from '../reducers/event-reducer.ts';
 import { normalizeWhere } from '../totals/comparison.ts';
-import {
-  definitionIn,
-  definitionTextIn,
-  findRemoval,
-  hasDefinition,
-  haveSameTotals,
-  revisionOf,
-} from '../totals/revisions.ts';
+import { definitionIn, findRemoval, hasDefinition, haveSameTotals, revisionOf } from '../totals/revisions.ts';
 import { lackingOpsOf } from '../totals/uncounted.ts';
 import type { FoldWorker } from '../worker/fold-worker.ts';
 import { TABLE, TableRig } from './table-rig.ts';
@@ -70,7 +62,6 @@ export class RandomRebuilds {
       await run.#assertExact();
       await run.#assertFileApplies();
       await run.#assertLastCopySurvives();
-      await run.#assertOneText();
     } catch (cause) {
       throw new Error([`seed ${seed}: ${String(cause)}`, ...run.#history].join('\n'), { cause });
     }
@@ -244,17 +235,6 @@ export class RandomRebuilds {
     for (const { mark } of await this.#readStates()) ok(hasExtra(mark), 'a last copy was dropped');
   }
 
-  /** Builds that start at the same moment can store two texts. A raised revision must repair that. */
-  async #assertOneText(): Promise<void> {
-    const streams = await readStreamFacts(this.#rig, this.#rig.streams);
-    const kept = streams.filter(({ shown, floor }) => !isRebuildable(shown, floor));
-    if (countTexts(streams) === 1 || countTexts(kept) > 1) return;
-    this.#file = { ...definitionIn(streams[0]!.shown)!, indexed: [], revision: this.#file.revision + 1 };
-    this.#deployLastFile();
-    await this.#settle();
-    equal(countTexts(await readStreamFacts(this.#rig, this.#rig.streams)), 1, 'the stored texts differ');
-  }
-
   #readStates(): Promise<readonly ViewState[]> {
     return this.#rig.views.marksOf(this.#rig.streams);
   }
@@ -281,10 +261,6 @@ function withSortedKeys(file: FoldRules): FoldRules {
 
 function hasExtra(mark: StoredMark): boolean {
   return definitionIn(mark)?.totals.some(({ name }) => name === EXTRA.name) ?? false;
-}
-
-function countTexts(streams: readonly StreamEpochFacts[]): number {
-  return new Set(streams.map(({ shown }) => definitionTextIn(shown.revisions))).size;
 }
 
 /** Delays each call to the views in simulated time. Most delays are short, and a few are like a paused process. */

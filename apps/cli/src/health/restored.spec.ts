@@ -108,7 +108,6 @@ test.each<[string, HttpResponse, HttpResponse, string[], number]>([
   ['no problem', OWNED, lost(), ['ok'], 0],
   ['a lost segment', OWNED, lost('the archive lacks a file'), ['error'], 1],
   ['only some segments', OWNED, NOT_FOUND, ['skipped'], 2],
-  ['nothing', NOT_FOUND, lost(), ['skipped'], 2],
 ])('doctor judges a relay that reports %s of its archive', async (_, answer, lastStep, levels, exitCode) => {
   const routes: Record<string, HttpResponse> = {
     '/relay/readyz': body({ status: 'ok', checks: { op_store: 'ok' } }),

@@ -30,8 +30,6 @@ const hasRecords = ({ ledger }: Model): boolean => ledger.records.length > 0;
 const hasInvoice = ({ ledger }: Model): boolean => currentPeriod(ledger) > 0;
 const keptOf = ({ records }: Ledger): Usage[] => records.filter(({ fate }) => fate === 'kept');
 const isStored = ({ flaw }: Usage): boolean => flaw !== 'reused id' && flaw !== 'amount as text';
-const hasUnreviewedTime = ({ flaw, isExcused }: Usage): boolean =>
-  !isExcused && (flaw === 'unreadable time' || flaw === 'unset clock');
 const customersOf = ({ filter }: Ledger): readonly string[] => filter ?? CUSTOMERS;
 
 /** Two times in three, an invoice follows the action. */
@@ -111,8 +109,6 @@ export const BILLING_ACTIONS: Readonly<Record<string, Action>> = {
     async run(model, site, pick) {
       const { ledger } = model;
       if (pick([false, true])) await postUsage(model, site, pick);
-      // 0.11.0 does not report such a record if the new filter drops its customer.
-      if (!model.isUpgraded && ledger.records.some(hasUnreviewedTime)) await invoice(model, site, pick);
       const others = FILTERS.filter((filter) => filter !== ledger.filter);
       ledger.filter = pick([others[0] ?? null, pick(others)]);
       await invoice(model, site, pick);
@@ -244,8 +240,7 @@ async function voidRecord(model: Model, site: Deployment, pick: Pick): Promise<v
   const record = pick(pick([accepted, accepted, stored].filter(({ length }) => length > 0)));
   const endMs = Date.now() + 1;
   await until(() => Date.now() > endMs);
-  // The variant takes no `pick`, so that a seed makes the same choices on either release.
-  const hasList = model.isUpgraded && meter.voids.length % 3 !== 1;
+  const hasList = meter.voids.length % 3 !== 1;
   const { where, records } = hasList
     ? selectByList(record, stored)
     : { where: { request: record.digit }, records: [record] };

@@ -91,7 +91,7 @@ export class Site {
   }
 
   views(): Promise<Views> {
-    return this.#once('views', () => openViews(this.settings, { keepsIndexes: true }, STORE_OPTIONS));
+    return this.#once('views', () => openViews(this.settings, { keepsTriggers: true }, STORE_OPTIONS));
   }
 
   broker(): Promise<Broker> {
