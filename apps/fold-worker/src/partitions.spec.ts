@@ -62,6 +62,7 @@ test("PAR-6: reads on the table's name cover all its streams, and those on a par
   );
   const documents = [{ stream: FIRST }, { stream: FIRST }, { stream: STREAM }];
   expect(await ask(`${STREAM}/documents/events`)).toMatchObject({ documents, ...MARKS });
+  expect(await ask(`${STREAM}/documents/events?prefix=b`)).toMatchObject({ documents: [{ id: 'b' }], next: null });
   const rows = [{ count: 3, sum: { n: 4.5 } }];
   expect(await ask(`${STREAM}/totals/sums`)).toEqual({
     status: 200,

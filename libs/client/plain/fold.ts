@@ -26,7 +26,7 @@ export interface DocumentOptions extends ReadOptions {
   readonly onWarning?: (warning: string) => void;
 }
 
-export interface ListOptions extends ReadOptions, Pick<ExactListOptions, 'after' | 'limit' | 'where'> {}
+export interface ListOptions extends ReadOptions, Pick<ExactListOptions, 'after' | 'limit' | 'prefix' | 'where'> {}
 
 /** `Fields` is what you know about the fields; it is not checked. */
 export interface FoldedDocument<Fields = Record<string, unknown>> {
@@ -100,7 +100,7 @@ export class FoldClient {
     kind: string,
     options: ListOptions = {},
   ): Promise<DocumentsPage<Fields>> {
-    const { minSeq: _seq, minOp: _op, ...list } = only(options, 'where after limit minSeq minOp signal');
+    const { minSeq: _seq, minOp: _op, ...list } = only(options, 'where prefix after limit minSeq minOp signal');
     const page = await this.#folded(stream, options, (exact) =>
       this.#exact.documents(stream, kind, { ...list, ...exact }),
     );

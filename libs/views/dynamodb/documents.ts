@@ -22,6 +22,7 @@ import {
   kindKeys,
   kindOf,
   MARK,
+  prefixKeys,
   type ViewsTable,
 } from './views-table.ts';
 
@@ -58,11 +59,14 @@ export async function readPage(
   limit: number,
   bytesMax = DOCUMENTS_PAGE_BYTES_MAX,
   where: Where = [],
+  prefix = '',
 ): Promise<DocumentPage> {
   const nothing = { documents: [], next: null };
-  if (!isStream(stream) || !kind.isWellFormed()) return nothing;
+  if (!isStream(stream) || !kind.isWellFormed() || !prefix.isWellFormed()) return nothing;
+  // DynamoDB refuses a range that ends before it begins.
+  if (after !== null && compareUtf8(after, prefix) > 0 && !after.startsWith(prefix)) return nothing;
   return inShownEpoch<DocumentPage>(table, stream, nothing, async (epoch) => {
-    const page = await pageOf(table, stream, epoch, after, { kind, limit, bytesMax, where });
+    const page = await pageOf(table, stream, epoch, after, prefix, { kind, limit, bytesMax, where });
     return { answer: page, isCertain: false };
   });
 }
@@ -75,15 +79,17 @@ async function pageOf(
   stream: string,
   epoch: number,
   after: string | null,
+  prefix: string,
   bounds: PageBounds,
 ): Promise<DocumentPage> {
   const reader = new PageReader(bounds);
-  const range = kindKeys(epoch, bounds.kind, after);
+  const range = prefixKeys(epoch, bounds.kind, after, prefix);
   // One more shows whether there is a next page; and the range may include `after` itself.
   const limit = (): number => (bounds.where.length > 0 ? FILTERED_ITEMS : reader.room + 2);
   for await (const page of paginate((from) => table.query(stream, range, limit(), from))) {
     for (const item of page.items) {
       const document = toDocument(bounds.kind, item);
+      if (!document.id.startsWith(prefix)) return reader.page(true);
       if (after !== null && compareUtf8(document.id, after) <= 0) continue;
       if (reader.isFull) return reader.page(false);
       reader.add(document);

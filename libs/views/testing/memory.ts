@@ -255,10 +255,13 @@ export class MemoryViews implements Views {
     limit: number,
     bytesMax = DOCUMENTS_PAGE_BYTES_MAX,
     where: Where = [],
+    prefix = '',
   ): Promise<DocumentPage> {
     const epoch = this.shownEpoch(stream);
     const rows: MemoryRows = epoch === null ? new Map() : this.rows(stream, epoch, kind);
-    const ids = [...rows.keys()].filter((id) => this.isAfter(id, after)).sort((a, b) => this.compareIds(a, b));
+    const ids = [...rows.keys()]
+      .filter((id) => this.isAfter(id, after) && this.hasPrefix(id, prefix))
+      .sort((a, b) => this.compareIds(a, b));
     const documents: Document[] = [];
     let bytes = 0;
     let deletions: Deletions = {};
@@ -376,6 +379,10 @@ export class MemoryViews implements Views {
 
   protected isAfter(id: string, after: string | null): boolean {
     return after === null || this.compareIds(id, after) > 0;
+  }
+
+  protected hasPrefix(id: string, prefix: string): boolean {
+    return prefix.isWellFormed() && id.startsWith(prefix);
   }
 
   protected isFull(documents: readonly Document[], limit: number, bytes: number, bytesMax: number): boolean {

@@ -36,15 +36,18 @@ export async function follow(
 ): Promise<void> {
   const { api, stream, kind } = source;
   const meets = filterOf(source, call.values.where);
-  const shown = new Shown((document) => (id === undefined || document.id === id) && meets(document));
+  const { prefix = '' } = call.values;
+  const isNamed = (other: string): boolean => (id === undefined ? other.startsWith(prefix) : other === id);
+  const shown = new Shown((document) => isNamed(document.id) && meets(document));
   const [print, warnings] = [printerOf(call, source), new DocumentWarnings(source)];
   // Waits for --min-seq, reports a wrong address at once, and tells why a filter finds nothing. The fold-worker needs
   // several groups to warn of a field that a total never finds.
   const query = new URLSearchParams([...wait, ['limit', '100']]);
+  if (prefix !== '') query.set('prefix', prefix);
   if (call.values.where !== undefined) query.set('where', call.values.where);
   warnings.warn(pageOf(api, await api.send('GET', `${listRoute(source)}?${query}`)).warning);
   let [left, isLive] = [Number(wholeOption(call, 'limit', 1n) ?? Infinity), false];
-  for await (const page of changesOf(source, id ?? '')) {
+  for await (const page of changesOf(source, id, prefix)) {
     const { changed, removed } = shown.take(page);
     print(changed.slice(0, left));
     for (const gone of removed) {
@@ -98,15 +101,15 @@ function inGroup(condition: Condition, group: JsonObject['members']): Condition 
 /**
  * Yields the pages that have changes. If the fold-worker becomes unreachable, it waits and then resumes where it was.
  */
-async function* changesOf(source: DocumentSource, prefix: string): AsyncGenerator<ListedPage> {
+async function* changesOf(source: DocumentSource, id: string | undefined, prefix: string): AsyncGenerator<ListedPage> {
   const { api, stream, kind } = source;
-  const query = new URLSearchParams({ wait: String(WAIT_SECS), limit: '1000', prefix });
+  const query = new URLSearchParams({ wait: String(WAIT_SECS), limit: '1000', prefix: id ?? prefix });
   const request = { timeoutMs: (WAIT_SECS + 30) * 1000 };
   let poll: (() => Promise<ListedPage>) | undefined;
   const nextChanges = async (): Promise<ListedPage> => {
     const response = await api.send('GET', `${streamRoute(stream)}/changes/${segment(kind)}?${query}`, request);
     // The table has partitions. Any other conflict is reported by the list too.
-    return response.status === 409 ? (poll = pollerOf(source, prefix))() : pageOf(api, response);
+    return response.status === 409 ? (poll = pollerOf(source, id, prefix))() : pageOf(api, response);
   };
   for (let isAway = false; ;) {
     const page = await (poll ?? nextChanges)().catch((error: unknown) => {
@@ -125,13 +128,17 @@ async function* changesOf(source: DocumentSource, prefix: string): AsyncGenerato
 }
 
 /** Each call of the result reads the next page of repeated snapshots. Longer snapshots get longer pauses. */
-function pollerOf(source: DocumentSource, id: string): () => Promise<ListedPage> {
+function pollerOf(source: DocumentSource, id: string | undefined, prefix: string): () => Promise<ListedPage> {
   const { api } = source;
   let [after, pages] = [null as string | null, 0];
   return async () => {
     const isReset = after === null;
     if (isReset) pages = await sleep(PAUSE_MS * pages, 0);
-    const query = new URLSearchParams({ limit: '1000', ...(after !== null && { after }) });
+    const query = new URLSearchParams({
+      limit: '1000',
+      ...(prefix !== '' && { prefix }),
+      ...(after !== null && { after }),
+    });
     const response = await api.send('GET', listRoute(source) + (id ? `/${segment(id)}` : `?${query}`));
     const page = !id ? pageOf(api, response) : response.status === 404 ? NO_PAGE : pageOfOne(api, response);
     [after, pages] = [page.next, pages + 1];
