@@ -34,6 +34,7 @@ export interface Participant {
 
 export interface QueueWriteBatcherOptions {
   readonly db: Handle;
+  readonly checkFile: () => void;
   readonly queueClock: QueueClock;
   readonly participants: readonly Participant[];
   readonly onWake: () => void;
@@ -122,7 +123,8 @@ export class QueueWriteBatcher {
   }
 
   #commit(batch: readonly Waiting[]): unknown[] {
-    const { db, queueClock, participants } = this.#options;
+    const { db, checkFile, queueClock, participants } = this.#options;
+    checkFile();
     // A transaction is still open if an earlier rollback failed.
     if (db.inTransaction) db.exec('ROLLBACK');
     this.#rescueFrames();

@@ -5,7 +5,7 @@ import { changeLog, enabledLog, type LifetimeOptions } from '../options.ts';
 type Options = Pick<LifetimeOptions, 'lifetime' | 'log'> & { readonly database: Pick<OpStore, 'streams'> };
 
 export const WEBHOOKS_HELD =
-  'webhooks send nothing, because this log was restored or has failed over: in production, run `tidemark log resume-webhooks`; if this is a restore drill, no action is needed';
+  'webhooks send nothing, because this log was restored or copied, or has failed over: in production, run `tidemark log resume-webhooks`; if this is a restore drill, no action is needed';
 
 /** Whether the log has begun a timeline that nobody has declared to be production. */
 export const holdsWebhooks = ({ bases, webhooksBase = 0n }: LogLifetime): boolean =>
