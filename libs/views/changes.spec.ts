@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { strongest } from './changes.ts';
 import { add, change, remove, version } from './testing/conformance/harness.ts';
-import { NOTHING_FOLDED, type ViewChange } from './port.ts';
+import { NOTHING_FOLDED, type ViewChange, NO_REVISIONS } from './port.ts';
 import { MemoryViews } from './testing/index.ts';
 
 const small = fc.bigInt({ min: -1n, max: 1n });
@@ -28,7 +28,7 @@ describe('the strongest changes of a call', () => {
 
 async function documentAfter(all: readonly ViewChange[]) {
   const views = new MemoryViews();
-  await views.saveMark('s', 1, NOTHING_FOLDED, 0, new Map());
+  await views.saveMark('s', 1, NOTHING_FOLDED, 0, NO_REVISIONS);
   await views.apply('s', 1, all);
   return views.document('s', 'events', 'e1');
 }

@@ -234,14 +234,14 @@ describe('a worker with newer reducers', () => {
     await ticks(rig.worker({ reducers: [revised(2)], pageOpsMax: 1 }), 1);
     resume();
     await slowTick;
-    expect(await rig.views.mark(A)).toMatchObject({ revisions: new Map([['event', 2]]) });
+    expect(await rig.views.mark(A)).toMatchObject({ revisions: { reducers: new Map([['event', 2]]) } });
   });
 });
 
 describe('a worker whose reducers are outdated', () => {
   it('FLD-7: abandons a build that it started just after an epoch of newer reducers was shown', async () => {
     const rig = await folded(3, 2);
-    await rig.views.startBuild(A, new Map([['event', 1]]));
+    await rig.views.startBuild(A, { reducers: new Map([['event', 1]]), totals: null });
     const old = rig.worker({ reducers: [revised(1)] });
     await old.look(A);
     await ticks(old, 10);
@@ -314,7 +314,7 @@ describe('a worker whose reducers are outdated', () => {
     await slowTick;
     await ticks(slow, 5);
     expect(await seen(rig)).toEqual(before);
-    expect(await rig.views.mark(A)).toMatchObject({ epoch: 2, revisions: new Map([['event', 2]]) });
+    expect(await rig.views.mark(A)).toMatchObject({ epoch: 2, revisions: { reducers: new Map([['event', 2]]) } });
   });
 
   it('FLD-7: keeps the shown epoch up to date while a newer worker rebuilds, and neither loses an op (rolling upgrade)', async () => {

@@ -7,7 +7,7 @@ import { eventReducer } from '../reducers/event-reducer.ts';
 import { REVISIONS } from '../testing/rig.ts';
 import { TABLE, TableRig } from '../testing/table-rig.ts';
 import { MemoryTables, PER_CUSTOMER, aTotal, replacing, rest } from '../testing/totals.ts';
-import { definitionText, entryIn, findRemoval } from '../totals/revisions.ts';
+import { definitionText, findRemoval } from '../totals/revisions.ts';
 
 const KEPT = PER_CUSTOMER.name;
 const FINE = aTotal('fine', { by: ['fare'], sum: ['fare'] });
@@ -142,8 +142,11 @@ test("a removal does not cancel an operator's rebuild", async () => {
 test('TOT-4: the remaining totals of 0.2.0 keep their format', () => {
   const textOf = (...totals: TotalRule[]) => definitionText({ table: 'events', totals }).replace(' 2)', ')');
   const rules = { table: 'events', revision: 2, indexed: [], totals: [FINE] };
-  const { revisions } = findRemoval(rules, new Map([...REVISIONS, [textOf(FINE, PER_CUSTOMER), 1]]))!;
-  expect(entryIn(revisions)).toEqual({ definition: textOf(FINE), revision: 2, removed: [KEPT] });
+  const { revisions } = findRemoval(rules, {
+    ...REVISIONS,
+    totals: { definition: textOf(FINE, PER_CUSTOMER), revision: 1, removed: [] },
+  })!;
+  expect(revisions.totals).toEqual({ definition: textOf(FINE), revision: 2, removed: [KEPT] });
 });
 
 test('TOT-4: a worker that has refused a removal follows once another worker has made it in one stream', async () => {
@@ -157,7 +160,7 @@ test('TOT-4: a worker that has refused a removal follows once another worker has
   await rig.send(1);
   await rest(worker);
   const states = await rig.views.marksOf(rig.streams);
-  expect(states.map(({ mark }) => entryIn(mark.revisions)?.removed)).toEqual([['fine'], ['fine'], ['fine']]);
+  expect(states.map(({ mark }) => mark.revisions.totals?.removed)).toEqual([['fine'], ['fine'], ['fine']]);
 });
 
 test.each(['a new worker', 'the same worker', 'a worker with the earlier file'])(

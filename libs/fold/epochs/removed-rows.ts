@@ -1,5 +1,5 @@
 import type { StoredMark, Views } from '@tidemark/views';
-import { definitionOf, entryIn, removedIn } from '../totals/revisions.ts';
+import { definitionOf, removedIn } from '../totals/revisions.ts';
 
 /**
  * One pass that deletes the rows of the kinds that were removed from a stream's shown epoch (TOT-4). A kind never
@@ -35,7 +35,7 @@ export class RemovedRows {
 
 /** The kinds that may have rows in the epoch although they are not part of it. */
 export function obsoleteKinds({ revisions }: StoredMark): string[] {
-  const entry = entryIn(revisions);
+  const entry = revisions.totals;
   if (entry === null) return [];
   const { table, totals, documents } = definitionOf(entry.definition);
   // In a table without totals, a worker of 0.3.0 may have left documents although they were off.

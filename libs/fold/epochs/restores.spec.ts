@@ -157,7 +157,7 @@ test('LIF-17: wrong documents are found, and repaired without a worker unless th
     { name: '["events","b"]', kind: 'disputed', seqs: [2n] },
     { name: '["events","z"]', kind: 'lost', seqs: [2n] },
   ]);
-  await views.startBuild(S, new Map([['event', 99]]));
+  await views.startBuild(S, { reducers: new Map([['event', 99]]), totals: null });
   await expect(repairView(options, S)).rejects.toThrow('other reducers');
   await views.abandonBuild(S, 2);
   await repairView(options, S);

@@ -5,7 +5,6 @@ import { readWatermark } from '../read/documents.ts';
 import { eventReducer } from '../reducers/event-reducer.ts';
 import { TABLE, TableRig } from '../testing/table-rig.ts';
 import { PER_CUSTOMER, aTotal, replacing, rest } from '../testing/totals.ts';
-import { entryIn } from '../totals/revisions.ts';
 import type { FoldWorker } from '../worker/fold-worker.ts';
 
 const NAME = PER_CUSTOMER.name;
@@ -14,7 +13,7 @@ const ADDED = aTotal('added', { sum: ['fare'] });
 const like = expect.stringContaining;
 
 async function shownRevisions(rig: TableRig): Promise<(number | undefined)[]> {
-  return (await rig.views.marksOf(rig.streams)).map(({ mark }) => entryIn(mark.revisions)?.revision);
+  return (await rig.views.marksOf(rig.streams)).map(({ mark }) => mark.revisions.totals?.revision);
 }
 
 /** A worker with a waiting build never comes to rest. */

@@ -8,7 +8,6 @@ import { findDroppedVoids, haveSameVoids, isSameVoid } from '../totals/compariso
 import {
   type Definition,
   definitionIn,
-  entryIn,
   hasDefinition,
   haveSameTotals,
   isSameTotal,
@@ -42,7 +41,7 @@ export function describeDisagreement(
   if (hasDefinition(mark, rules)) return null;
   const file = `the file of table ${JSON.stringify(rules.table)}`;
   const what = describeChange(rules, shown);
-  if (replaces(rules, entryIn(mark.revisions))) {
+  if (replaces(rules, mark.revisions.totals)) {
     if (obstacle === null) return null;
     if (obstacle.why === 'last_copy') return `${file} ${unconfirmedText(rules, obstacle.kinds)}`;
     return `${what} in ${file} cannot be computed, ${OPS_DELETED}`;

@@ -1,4 +1,4 @@
-import type { DocumentField, FieldShape, Member } from '@tidemark/views';
+import { type DocumentField, type FieldShape, type Member, NO_REVISIONS } from '@tidemark/views';
 import { MemoryViews } from '@tidemark/views/testing';
 import * as fc from 'fast-check';
 import { findDocuments, findDocument, readWatermark, renderField } from './documents.ts';
@@ -16,7 +16,7 @@ async function viewsOf(...ops: ReturnType<typeof anEvent>[]): Promise<MemoryView
     const reduced = reducers.reduce({ seq: BigInt(at + 1), op });
     if (reduced.kind === 'folded') await views.apply(STREAM, 1, reduced.changes);
   }
-  await views.saveMark(STREAM, 1, { ...emptyWatermark(), foldedThrough: BigInt(ops.length) }, 0, new Map());
+  await views.saveMark(STREAM, 1, { ...emptyWatermark(), foldedThrough: BigInt(ops.length) }, 0, NO_REVISIONS);
   return views;
 }
 
@@ -41,7 +41,7 @@ describe('reading a document', () => {
     class MovingViews extends MemoryViews {
       override async document(stream: string, kind: string, id: string) {
         const document = await super.document(stream, kind, id);
-        await this.saveMark(stream, 1, { ...emptyWatermark(), foldedThrough: 9n }, 1, new Map());
+        await this.saveMark(stream, 1, { ...emptyWatermark(), foldedThrough: 9n }, 1, NO_REVISIONS);
         return document;
       }
     }
@@ -59,7 +59,7 @@ describe('reading a document', () => {
         version: { rank: 0n, lamport: 1n, site: 0n, seq: 1n },
       },
     ]);
-    await views.saveMark(STREAM, 1, { ...emptyWatermark(), foldedThrough: 1n }, 0, new Map());
+    await views.saveMark(STREAM, 1, { ...emptyWatermark(), foldedThrough: 1n }, 0, NO_REVISIONS);
     expect(JSON.parse((await findDocument(views, STREAM, 'events', 'e1'))!.text).folded_through).toBe(1);
   });
 });
@@ -224,7 +224,7 @@ describe('the watermark', () => {
       skipped: [{ from: 1n, to: 1n }],
       floor: 2n,
     };
-    await views.saveMark(STREAM, 1, watermark, 0, new Map([['event', 0]]));
+    await views.saveMark(STREAM, 1, watermark, 0, { reducers: new Map([['event', 0]]), totals: null });
     expect(await watermarkText(views, STREAM)).toBe(
       '{"stream":"0.events","epoch":1,"folded_through":3,"ahead":[[5,6],[9223372036854775807,9223372036854775807]],' +
         '"holes":[{"from":4,"to":4,"first_seen_ms":1790000000123},{"from":7,"to":9223372036854775806,"first_seen_ms":5}],' +
@@ -234,8 +234,11 @@ describe('the watermark', () => {
 
   it('FLD-7: includes the build next to the shown epoch', async () => {
     const views = new MemoryViews();
-    await views.saveMark(STREAM, 1, { ...emptyWatermark(), foldedThrough: 9n }, 0, new Map([['event', 0]]));
-    await views.startBuild(STREAM, new Map([['event', 1]]));
+    await views.saveMark(STREAM, 1, { ...emptyWatermark(), foldedThrough: 9n }, 0, {
+      reducers: new Map([['event', 0]]),
+      totals: null,
+    });
+    await views.startBuild(STREAM, { reducers: new Map([['event', 1]]), totals: null });
     expect(JSON.parse(await watermarkText(views, STREAM))).toMatchObject({
       epoch: 1,
       folded_through: 9,

@@ -1,7 +1,7 @@
 import type { Views } from '@tidemark/views';
 import type { GapReason, TotalGap } from '@tidemark/wire';
 import { GAPS, KEPT } from '../totals/gaps.ts';
-import { entryIn, isFirstFormat, removedIn } from '../totals/revisions.ts';
+import { isFirstFormat, removedIn } from '../totals/revisions.ts';
 import { BODY } from '../totals/total.ts';
 import { MergedViews } from './merge.ts';
 import type { TableMarks } from './table-marks.ts';
@@ -15,7 +15,7 @@ export async function readReportedGaps(stored: Views, table: TableMarks): Promis
 
 /** Returns null if an epoch does not count its gaps. */
 export async function readGaps(stored: Views, table: TableMarks): Promise<TotalGap[] | null> {
-  if (table.marks.some(({ mark }) => isFirstFormat(entryIn(mark.revisions)?.definition ?? ''))) return null;
+  if (table.marks.some(({ mark }) => isFirstFormat(mark.revisions.totals?.definition ?? ''))) return null;
   const views = MergedViews.of(stored, table, GAPS);
   const removed = table.marks.flatMap(({ mark }) => removedIn(mark.revisions));
   const gaps: TotalGap[] = [];

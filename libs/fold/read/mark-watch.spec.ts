@@ -1,7 +1,7 @@
 import { Fault } from '@tidemark/kernel';
 import { ManualTime } from '@tidemark/kernel/testing';
 import { MemoryOpStore, anOp } from '@tidemark/op-store/testing';
-import type { StoredMark } from '@tidemark/views';
+import { type StoredMark, NO_REVISIONS } from '@tidemark/views';
 import { MemoryViews, MemoryViewsStore } from '@tidemark/views/testing';
 import { MarkWatch, waitForOp } from './mark-watch.ts';
 
@@ -30,7 +30,7 @@ function aWatch() {
       1,
       { foldedThrough, ahead: [], holes: [], skipped: [], floor: 0n },
       version,
-      new Map(),
+      NO_REVISIONS,
     );
     return (await views.mark(STREAM))!;
   };
@@ -160,7 +160,7 @@ function rig() {
     fold: async (foldedThrough: bigint) => {
       const version = (await views.mark(STREAM))?.version ?? 0;
       const watermark = { foldedThrough, ahead: [], holes: [], skipped: [], floor: 0n };
-      await views.saveMark(STREAM, 1, watermark, version, new Map());
+      await views.saveMark(STREAM, 1, watermark, version, NO_REVISIONS);
       watch.saved(STREAM, (await views.mark(STREAM))!);
     },
     wait: (opId: string, waitMs: number, signal?: AbortSignal) =>

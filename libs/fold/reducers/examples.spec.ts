@@ -4,6 +4,7 @@ import { anOp } from '@tidemark/op-store/testing';
 import { MemoryViews } from '@tidemark/views/testing';
 import type { Op } from '@tidemark/wire';
 import * as fc from 'fast-check';
+import { NO_REVISIONS } from '@tidemark/views';
 import { findDocument } from '../read/documents.ts';
 import { eventReducer } from './event-reducer.ts';
 import { Reducers } from './reducer.ts';
@@ -27,7 +28,7 @@ async function fieldsAfter(loaded: LoadedReducers, kind: string, id: string, ...
     if (reduced.kind !== 'folded') throw new Error(JSON.stringify(reduced));
     await views.apply('s', 1, reduced.changes);
   }
-  await views.saveMark('s', 1, emptyWatermark(), 0, new Map());
+  await views.saveMark('s', 1, emptyWatermark(), 0, NO_REVISIONS);
   return JSON.parse((await findDocument(views, 's', kind, id))?.text ?? '{}').fields;
 }
 

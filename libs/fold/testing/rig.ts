@@ -3,7 +3,7 @@ import { MemoryChangeLog, MemoryFeed } from '@tidemark/feed/testing';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import type { ReadPage, SeenOp } from '@tidemark/op-store';
 import { anOp, MemoryOpLog, MemoryOpStore } from '@tidemark/op-store/testing';
-import type { Member, Views } from '@tidemark/views';
+import { type Member, type Views, type Revisions, NO_REVISIONS } from '@tidemark/views';
 import { MemoryViews, MemoryViewsStore } from '@tidemark/views/testing';
 import type { Op } from '@tidemark/wire';
 import { eventReducer } from '../reducers/event-reducer.ts';
@@ -13,7 +13,7 @@ import type { EpochEvent, SeqEnd } from '../report.ts';
 import { emptyWatermark } from '../watermark/watermark.ts';
 
 /** The revisions of the reducers that a rig's workers have by default. */
-export const REVISIONS = revisionsOf([eventReducer]);
+export const REVISIONS: Revisions = { reducers: revisionsOf([eventReducer]), totals: null };
 
 /** Time that passes only in sleeps, and then at once: nothing in a test waits. */
 export class LeapingTime extends ManualTime {
@@ -162,7 +162,7 @@ export class Rig {
     if (known) return known;
     const reducers = new Reducers([eventReducer]);
     const reference = new MemoryViews();
-    await reference.saveMark(stream, 1, emptyWatermark(), 0, new Map());
+    await reference.saveMark(stream, 1, emptyWatermark(), 0, NO_REVISIONS);
     for (const sequenced of ops) {
       // One that cannot be read is parked.
       if (!sequenced.op.extra.endsWith('}')) continue;

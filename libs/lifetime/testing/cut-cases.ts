@@ -1,7 +1,7 @@
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { Fault } from '@tidemark/kernel';
 import { anOp, readAll, seqsOf } from '@tidemark/op-store/testing';
-import { NOTHING_FOLDED } from '@tidemark/views';
+import { NOTHING_FOLDED, NO_REVISIONS } from '@tidemark/views';
 import { MemoryViews, MemoryViewsStore } from '@tidemark/views/testing';
 import { encodePage } from '@tidemark/wire';
 import { folderOf } from '../read/segment.ts';
@@ -267,11 +267,11 @@ const ruleCases: readonly LifetimeCase[] = [
         return rig.floor();
       };
       expect(await floorAfter(fold.report())).toBe(0n);
-      await views.saveMark('s', 1, { ...NOTHING_FOLDED, foldedThrough: 7n }, 0, new Map());
+      await views.saveMark('s', 1, { ...NOTHING_FOLDED, foldedThrough: 7n }, 0, NO_REVISIONS);
       expect(await floorAfter(fold.report())).toBe(0n);
       expect(await floorAfter(fold.report())).toBe(4n);
       expect((await rig.retain(ARCHIVE)).heldMs).toEqual({ fold: HOUR, reader: 0, consumer: 0 });
-      await views.startBuild('s', new Map());
+      await views.startBuild('s', NO_REVISIONS);
       await fold.report();
       await readers.hold('s', 'short', 8n, 2 * HOUR);
       await readers.hold('s', 'long', 12n, 9 * HOUR);

@@ -6,7 +6,7 @@ import {
   callsOf,
   first,
 } from '@tidemark/tools-services/testing';
-import type { Views, RefusedChanges, RegisterChange, ViewChange } from '../port.ts';
+import { type Views, type RefusedChanges, type RegisterChange, type ViewChange, NO_REVISIONS } from '../port.ts';
 import { foldPassingLabels } from '../testing/index.ts';
 import { dynamoViews } from './index.ts';
 import {
@@ -274,7 +274,7 @@ sizeTest('FLD-6: a name beyond a sort key is too large, and a read of it finds n
   await views.apply(STREAM, 1, [change('a', 1), change('ê', 1)]);
   expect((await views.documents(STREAM, 'events', id, 10)).documents.map((found) => found.id)).toEqual(['ê']);
   await expect(
-    views.saveMark('s'.repeat(1001), 1, (await views.mark(STREAM))!.watermark, 0, new Map()),
+    views.saveMark('s'.repeat(1001), 1, (await views.mark(STREAM))!.watermark, 0, NO_REVISIONS),
   ).rejects.toMatchObject({
     code: 'invalid',
   });

@@ -11,7 +11,7 @@ import {
   startFaultProxy,
   throttle,
 } from '@tidemark/tools-services/testing';
-import { NOTHING_FOLDED, type Views } from '../port.ts';
+import { NOTHING_FOLDED, type Views, NO_REVISIONS } from '../port.ts';
 import { dynamoViews } from './index.ts';
 import { STREAM, bodyOf, change, show, specClient, specTable } from '../testing/dynamodb/table.ts';
 
@@ -41,8 +41,6 @@ function faultTest(title: string, run: (scene: Scene) => Promise<void>): void {
 
 const LONGEST = { fraction: () => 1, bytes: (n: number) => new Uint8Array(n) };
 
-const NONE = new Map<string, number>();
-
 const through = (foldedThrough: bigint) => ({ ...NOTHING_FOLDED, foldedThrough });
 
 const updates = callsOf('UpdateItem');
@@ -62,7 +60,7 @@ faultTest('OPS-6: what DynamoDB throttles is unavailable and not done', async ({
   proxy.add(throttle(updates));
   const busy = { code: 'unavailable', outcome: 'not-done', retryAfterMs: 1000 };
   await expect(views.apply(STREAM, 1, [change('a', 1)])).rejects.toMatchObject(busy);
-  await expect(views.saveMark(STREAM, 1, through(1n), 1, NONE)).rejects.toMatchObject(busy);
+  await expect(views.saveMark(STREAM, 1, through(1n), 1, NO_REVISIONS)).rejects.toMatchObject(busy);
   proxy.clear();
   expect(await bodyOf(views, 'a')).toBeUndefined();
   expect((await views.mark(STREAM))?.version).toBe(1);
@@ -75,24 +73,24 @@ faultTest('FLD-9: a write that nobody answered is unknown, and a repeat finds it
   await views.apply(STREAM, 1, [change('a', 1)]);
   expect(await bodyOf(views, 'a')).toBe('1');
   proxy.add(loseResponse(first(1, updates)));
-  await expect(views.saveMark(STREAM, 1, through(1n), 1, NONE)).rejects.toMatchObject(unknown);
-  expect(await views.saveMark(STREAM, 1, through(1n), 1, NONE)).toBe('saved');
+  await expect(views.saveMark(STREAM, 1, through(1n), 1, NO_REVISIONS)).rejects.toMatchObject(unknown);
+  expect(await views.saveMark(STREAM, 1, through(1n), 1, NO_REVISIONS)).toBe('saved');
   expect((await views.mark(STREAM))?.version).toBe(2);
 });
 
 faultTest('FLD-5: a save whose answer is lost on its way is saved, once', async ({ repeating, proxy }) => {
   proxy.add(loseResponse(first(1, updates)));
-  expect(await repeating.saveMark(STREAM, 1, through(1n), 1, NONE)).toBe('saved');
+  expect(await repeating.saveMark(STREAM, 1, through(1n), 1, NO_REVISIONS)).toBe('saved');
   expect((await repeating.mark(STREAM))?.version).toBe(2);
 });
 
 faultTest('FLD-5: a first save whose answer is lost on its way is saved', async ({ repeating, proxy }) => {
   proxy.add(loseResponse(first(1, marks)));
-  expect(await repeating.saveMark('new', 1, through(1n), 0, NONE)).toBe('saved');
+  expect(await repeating.saveMark('new', 1, through(1n), 0, NO_REVISIONS)).toBe('saved');
 });
 
 faultTest('FLD-7: a switch whose answer is lost on its way is switched', async ({ repeating, proxy }) => {
-  await repeating.startBuild(STREAM, NONE);
+  await repeating.startBuild(STREAM, NO_REVISIONS);
   proxy.add(loseResponse(first(1, updates)));
   expect(await repeating.switchTo(STREAM, 2)).toBe('switched');
   expect((await repeating.mark(STREAM))?.epoch).toBe(2);
@@ -102,7 +100,7 @@ faultTest(
   'FLD-7: a build whose answer is lost on its way is there to be gone on with',
   async ({ repeating, proxy }) => {
     proxy.add(loseResponse(first(1, marks)));
-    expect(await repeating.startBuild(STREAM, NONE)).toBe('conflict');
+    expect(await repeating.startBuild(STREAM, NO_REVISIONS)).toBe('conflict');
     expect(await repeating.build(STREAM)).toMatchObject({ epoch: 2, version: 1 });
   },
 );
@@ -124,7 +122,7 @@ faultTest(
 );
 
 faultTest('FLD-3: marks that a batch leaves over are asked for again', async ({ views, proxy }) => {
-  for (const stream of ['a', 'b', 'c', 'd']) await views.saveMark(stream, 1, through(1n), 0, NONE);
+  for (const stream of ['a', 'b', 'c', 'd']) await views.saveMark(stream, 1, through(1n), 0, NO_REVISIONS);
   proxy.add(leaveUnprocessed(2));
   expect((await views.marks(null, 10)).map(({ stream }) => stream)).toEqual([STREAM, 'a', 'b', 'c', 'd']);
   proxy.clear();
@@ -139,7 +137,7 @@ dynamodbTest('OPS-4: what a batch leaves over is asked for after a wait, longer 
     const waited: number[] = [];
     const waits = { sleeper: { sleep: async (ms: number) => void waited.push(ms) }, random: LONGEST };
     const views = dynamoViews({ client: specClient(proxy.endpoint, 1), table, waits });
-    for (const stream of ['a', 'b', 'c', 'd', 'e']) await views.saveMark(stream, 1, through(1n), 0, NONE);
+    for (const stream of ['a', 'b', 'c', 'd', 'e']) await views.saveMark(stream, 1, through(1n), 0, NO_REVISIONS);
     expect(await views.marks(null, 10)).toHaveLength(5);
     expect(waited).toEqual([]);
     proxy.add(leaveUnprocessed(2));

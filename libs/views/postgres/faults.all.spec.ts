@@ -1,7 +1,7 @@
 import { mapError } from '@tidemark/driver/postgres';
 import { Proxy } from '@tidemark/driver/postgres/testing';
 import { until } from '@tidemark/kernel/testing';
-import { NOTHING_FOLDED, type Views } from '../port.ts';
+import { NOTHING_FOLDED, type Views, NO_REVISIONS } from '../port.ts';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { VIEWS, connectPostgresViews } from './index.ts';
 import { STREAM, Scratch, bodyOf, change } from '../testing/postgres/scratch.ts';
@@ -9,7 +9,6 @@ import { STREAM, Scratch, bodyOf, change } from '../testing/postgres/scratch.ts'
 const postgresTest = serverTests('postgres');
 
 const UNAVAILABLE = { code: 'unavailable', outcome: 'not-done' };
-const NONE = new Map<string, number>();
 
 function scratchTest(title: string, run: (scratch: Scratch) => Promise<void>): void {
   postgresTest(title, async ({ endpoint }) => {
@@ -24,7 +23,7 @@ function scratchTest(title: string, run: (scratch: Scratch) => Promise<void>): v
 
 scratchTest('FLD-9: a call whose last change cannot be stored stores none of them', async (scratch) => {
   const views = await scratch.open();
-  await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, NONE);
+  await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, NO_REVISIONS);
   const tooMuch = change('b', 1, { version: { rank: 0n, lamport: 2n ** 63n, site: 0n, seq: 1n } });
   await expect(views.apply(STREAM, 1, [change('a', 1), tooMuch])).rejects.toThrow();
   expect(await bodyOf(views, 'a')).toBeUndefined();
@@ -42,7 +41,7 @@ scratchTest(
       ),
     });
     await views.apply(STREAM, 1, [change(letters.slice(0, 2580), 1)]);
-    await expect(views.saveMark('s'.repeat(1001), 1, NOTHING_FOLDED, 0, NONE)).rejects.toMatchObject({
+    await expect(views.saveMark('s'.repeat(1001), 1, NOTHING_FOLDED, 0, NO_REVISIONS)).rejects.toMatchObject({
       code: 'invalid',
     });
   },
@@ -50,7 +49,7 @@ scratchTest(
 
 scratchTest('FLD-9: a write whose answer is lost may be stored, and may be repeated', async (scratch) => {
   const direct = await scratch.open();
-  await direct.saveMark(STREAM, 1, NOTHING_FOLDED, 0, NONE);
+  await direct.saveMark(STREAM, 1, NOTHING_FOLDED, 0, NO_REVISIONS);
   const proxy = await Proxy.before(scratch.url);
   const views = await scratch.open({ url: proxy.url, poolMax: 1 });
   await views.mark(STREAM);
@@ -67,22 +66,22 @@ scratchTest('FLD-9: a write whose answer is lost may be stored, and may be repea
 
 scratchTest('OPS-6: a write that waits too long for another one is unavailable, and not done', async (scratch) => {
   const views = await scratch.open({ lockTimeoutMs: 1000 });
-  await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, NONE);
+  await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, NO_REVISIONS);
   await views.apply(STREAM, 1, [change('a', 1)]);
   const holder = await scratch.client();
   await holder.query(`BEGIN; UPDATE view_cells SET value = value; UPDATE view_marks SET version = version`);
   await expect(views.apply(STREAM, 1, [change('a', 2)])).rejects.toMatchObject(UNAVAILABLE);
-  await expect(views.saveMark(STREAM, 1, NOTHING_FOLDED, 1, NONE)).rejects.toMatchObject(UNAVAILABLE);
+  await expect(views.saveMark(STREAM, 1, NOTHING_FOLDED, 1, NO_REVISIONS)).rejects.toMatchObject(UNAVAILABLE);
   expect(await bodyOf(views, 'a')).toBe('1');
   await holder.query('ROLLBACK');
   await views.apply(STREAM, 1, [change('a', 2)]);
-  expect(await views.saveMark(STREAM, 1, NOTHING_FOLDED, 1, NONE)).toBe('saved');
+  expect(await views.saveMark(STREAM, 1, NOTHING_FOLDED, 1, NO_REVISIONS)).toBe('saved');
 });
 
 scratchTest('FLD-7: a switch waits for a concurrent save of the shown mark, and then compares', async (scratch) => {
   const views = await scratch.open();
-  await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, NONE);
-  await views.startBuild(STREAM, NONE);
+  await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, NO_REVISIONS);
+  await views.startBuild(STREAM, NO_REVISIONS);
   const saver = await scratch.client();
   await saver.query(`BEGIN; UPDATE view_marks SET folded_through = 5 WHERE epoch = 1`);
   const switched = views.switchTo(STREAM, 2);
@@ -98,7 +97,7 @@ scratchTest('FLD-7: a switch waits for a concurrent save of the shown mark, and 
 
 scratchTest('FLD-5: workers that write the same documents in different orders do not deadlock', async (scratch) => {
   const workers = [await scratch.open(), await scratch.open(), await scratch.open()];
-  await workers[0]!.saveMark(STREAM, 1, NOTHING_FOLDED, 0, NONE);
+  await workers[0]!.saveMark(STREAM, 1, NOTHING_FOLDED, 0, NO_REVISIONS);
   const ids = Array.from({ length: 200 }, (_, at) => `id-${at}`);
   for (let lamport = 1; lamport <= 5; lamport++) {
     await Promise.all(
@@ -118,7 +117,7 @@ scratchTest('FLD-5: workers that write the same documents in different orders do
 
 scratchTest('OPS-4: a large page is read in steps, in one snapshot', async (scratch) => {
   const views = await scratch.open();
-  await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, NONE);
+  await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, NO_REVISIONS);
   const members = Array.from({ length: 2500 }, (_, at) => String(at).padStart(4, '0'));
   const tags = members.map((member) => change('a', 1, { field: 'tags', shape: 'set', member, rule: 'lower' }));
   await views.apply(STREAM, 1, [...tags, change('b', 1), change('c', 1)]);
@@ -129,7 +128,7 @@ scratchTest('OPS-4: a large page is read in steps, in one snapshot', async (scra
 
 scratchTest('OPS-1: read-only views can be read and are not ready', async (scratch) => {
   const views = await scratch.open();
-  await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, NONE);
+  await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, NO_REVISIONS);
   await views.ping();
   const url = scratch.url.replace('search_path', 'default_transaction_read_only%3Don+-c+search_path');
   const readOnly = await scratch.open({ url });
@@ -152,13 +151,13 @@ test('OPS-2, OPS-6: a fault names the setting of this service, the database and 
 /** Leaves the documents b to e in a retired epoch. */
 async function retireEpoch(scratch: Scratch): Promise<Views> {
   const views = await scratch.open();
-  await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, NONE);
+  await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, NO_REVISIONS);
   await views.apply(
     STREAM,
     1,
     ['b', 'c', 'd', 'e'].map((id) => change(id, 1)),
   );
-  await views.startBuild(STREAM, NONE);
+  await views.startBuild(STREAM, NO_REVISIONS);
   await views.switchTo(STREAM, 2);
   return views;
 }

@@ -13,7 +13,7 @@ const FOLD_FOR_EVER = `
   for (let seq = Number((await views.mark('s'))?.watermark.foldedThrough ?? 0n) + 1; ; seq++) {
     await views.apply('s', 1, [change('a' + seq, seq), change('b' + seq, seq)]);
     const watermark = { foldedThrough: BigInt(seq), ahead: [], holes: [], skipped: [], floor: 0n };
-    const outcome = await views.saveMark('s', 1, watermark, seq - 1, new Map());
+    const outcome = await views.saveMark('s', 1, watermark, seq - 1, { reducers: new Map(), totals: null });
     if (outcome === 'saved') process.stdout.write(seq + '\\n');
   }`;
 

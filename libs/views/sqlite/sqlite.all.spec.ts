@@ -4,14 +4,13 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { NOTHING_FOLDED, type RegisterChange, type Views } from '../port.ts';
+import { NOTHING_FOLDED, type RegisterChange, type Views, NO_REVISIONS } from '../port.ts';
 import { findsBehindMany, foldPassingLabels, viewsConformance } from '../testing/index.ts';
 import Database from 'better-sqlite3';
 import { connectSqliteViews } from './index.ts';
 import { mapError } from '@tidemark/driver/sqlite';
 
 const STREAM = '0.events';
-const NO_REVISIONS = new Map();
 
 let folder: string;
 let file: string;
@@ -201,7 +200,7 @@ describe('processes that share a file of views', () => {
       program(`
         for (let seq = 1n; ; seq++) {
           await views.apply('s', 1, [change(String(seq), seq)]);
-          await views.saveMark('s', 1, { foldedThrough: seq, ahead: [], holes: [], skipped: [], floor: 0n }, Number(seq) - 1, new Map());
+          await views.saveMark('s', 1, { foldedThrough: seq, ahead: [], holes: [], skipped: [], floor: 0n }, Number(seq) - 1, { reducers: new Map(), totals: null });
           await new Promise((resolve) => process.stdout.write(seq + '\\n', resolve));
         }`),
       { stdio: ['ignore', 'pipe', 'inherit'] },

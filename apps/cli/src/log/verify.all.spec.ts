@@ -8,7 +8,7 @@ import type { OpStore } from '@tidemark/op-store';
 import { connectSqliteInline } from '@tidemark/op-store/sqlite/testing';
 import { anOp } from '@tidemark/op-store/testing';
 import { json, listenPlainly } from '@tidemark/service-kit/plain';
-import { FIRST_EPOCH, NOTHING_FOLDED, type Views } from '@tidemark/views';
+import { FIRST_EPOCH, NOTHING_FOLDED, type Views, NO_REVISIONS } from '@tidemark/views';
 import Sqlite from 'better-sqlite3';
 import { main } from '../testing/main.ts';
 import { openScratchViews } from '../wiring.ts';
@@ -38,7 +38,7 @@ beforeEach(async () => {
   ({ opStore } = await connectSqliteInline(path.join(folder, 'relay.sqlite'), clock));
   await opStore.append('s', [set(1), set(2), set(3), { ...set(4, 'd3'), field: '', opType: 'delete' }]);
   views = await openScratchViews(folder);
-  await views.saveMark('s', FIRST_EPOCH, NOTHING_FOLDED, 0, new Map());
+  await views.saveMark('s', FIRST_EPOCH, NOTHING_FOLDED, 0, NO_REVISIONS);
   await repairView({ opStore, views, reducers: withBuiltIn([]), clock }, 's');
   const print = (text: unknown, ...rest: unknown[]) => {
     printed += String(text);

@@ -19,7 +19,10 @@ test.each(['append', 'appendIf'])(
     const { opStore } = await connectSqlite({ file, clock: time, sleeper: time });
     const views = await connectSqliteViews({ file: viewsFile(settings) });
     try {
-      await views.saveMark('s', 1, { ...NOTHING_FOLDED, foldedThrough: 4n }, 0, new Map([['event', 0]]));
+      await views.saveMark('s', 1, { ...NOTHING_FOLDED, foldedThrough: 4n }, 0, {
+        reducers: new Map([['event', 0]]),
+        totals: null,
+      });
       const wrap = await watchForLostCommits(settings, opStore, { base: 0n }, { info() {}, warn() {}, error() {} });
       expect((await views.mark('s'))?.notes?.lostCommits).toBeUndefined();
       const log = wrap(opStore);

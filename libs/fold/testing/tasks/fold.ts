@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { SequencedOp } from '@tidemark/op-store';
 import { MemoryViews } from '@tidemark/views/testing';
+import { NO_REVISIONS } from '@tidemark/views';
 import { findDocuments } from '../../read/documents.ts';
 import { Reducers } from '../../reducers/reducer.ts';
 import { compileDeclaration } from '../../reducers/compile.ts';
@@ -27,7 +28,7 @@ export async function fold(views: MemoryViews, ops: readonly SequencedOp[]): Pro
 
 /** What readers get, to the byte. */
 export async function textsOf(views: MemoryViews): Promise<string[]> {
-  await views.saveMark('s', 1, emptyWatermark(), 0, new Map());
+  await views.saveMark('s', 1, emptyWatermark(), 0, NO_REVISIONS);
   return Promise.all(KINDS.map(async (kind) => (await findDocuments(views, 's', kind, null, 1000, [])).text));
 }
 

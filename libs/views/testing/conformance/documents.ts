@@ -1,7 +1,7 @@
 import { deepEqual, equal, ok, rejects } from 'node:assert/strict';
 import type { Fault } from '@tidemark/kernel';
 import type { ConformanceCase } from '@tidemark/kernel/testing';
-import { type Condition, DELETION, type RefusedChanges } from '../../port.ts';
+import { type Condition, DELETION, type RefusedChanges, NO_REVISIONS } from '../../port.ts';
 import {
   EPOCH,
   STREAM,
@@ -383,12 +383,12 @@ export const refusalCases: readonly ConformanceCase<ViewsHarness>[] = [
     title: 'SEC-2: a stream with NUL has its own mark, or is refused as invalid if the store cannot hold NUL',
     async run({ open, nul = 'held' }) {
       const views = await open();
-      const save = () => views.saveMark('a\0', EPOCH, through(1n), 0, new Map());
+      const save = () => views.saveMark('a\0', EPOCH, through(1n), 0, NO_REVISIONS);
       if (nul === 'refused') await rejects(save(), { code: 'invalid' });
       else equal(await save(), 'saved');
       equal(await views.mark('a'), null);
       equal((await views.mark('a\0'))?.version, nul === 'held' ? 1 : undefined);
-      await rejects(views.saveMark(LONE, EPOCH, through(1n), 0, new Map()), { code: 'invalid' });
+      await rejects(views.saveMark(LONE, EPOCH, through(1n), 0, NO_REVISIONS), { code: 'invalid' });
       equal(await views.mark(LONE), null);
     },
   },
@@ -397,7 +397,9 @@ export const refusalCases: readonly ConformanceCase<ViewsHarness>[] = [
     async run({ open }) {
       const views = await open();
       const [one, other] = ['a', 'b'].map((end) => 's'.repeat(4095) + end) as [string, string];
-      const saved = await views.saveMark(one, EPOCH, through(1n), 0, new Map()).catch((thrown: Fault) => thrown.code);
+      const saved = await views
+        .saveMark(one, EPOCH, through(1n), 0, NO_REVISIONS)
+        .catch((thrown: Fault) => thrown.code);
       equal(saved === 'saved' || saved === 'invalid', true, saved);
       equal((await views.mark(one)) === null, saved === 'invalid');
       equal(await views.mark(other), null);
@@ -409,7 +411,7 @@ export const refusalCases: readonly ConformanceCase<ViewsHarness>[] = [
       const views = await open();
       await show(views, 'other');
       if (emptyStream === 'refused') {
-        await rejects(views.saveMark('', EPOCH, through(1n), 0, new Map()), { code: 'invalid' });
+        await rejects(views.saveMark('', EPOCH, through(1n), 0, NO_REVISIONS), { code: 'invalid' });
         await rejects(views.apply('', EPOCH, [change({})]), { code: 'invalid' });
       } else {
         await show(views, '');

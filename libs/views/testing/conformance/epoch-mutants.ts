@@ -109,7 +109,7 @@ class CopiesTheShownMark extends MemoryViews {
 class RestartsBuilds extends MemoryViews {
   override async startBuild(stream: string, revisions: Revisions, erased?: bigint): Promise<StoredMark | 'conflict'> {
     const { build } = this.epochs(stream);
-    if (build !== null && revisions.get('event') === 7) await this.abandonBuild(stream, build.epoch);
+    if (build !== null && revisions.reducers.get('event') === 7) await this.abandonBuild(stream, build.epoch);
     return super.startBuild(stream, revisions, erased);
   }
 }

@@ -183,7 +183,7 @@ export const buildCases: readonly ConformanceCase<ViewsHarness>[] = [
       await showThrough(one, 5n);
       const shown = await one.mark(STREAM);
       equal(await one.build(STREAM), null);
-      const revisions = new Map([['event', 1]]);
+      const revisions = { reducers: new Map([['event', 1]]), totals: null };
       const started = await one.startBuild(STREAM, revisions);
       deepEqual(started, { watermark: NOTHING_FOLDED, epoch: 2, version: 1, revisions });
       deepEqual(await two.build(STREAM), started);
@@ -198,7 +198,7 @@ export const buildCases: readonly ConformanceCase<ViewsHarness>[] = [
       await show(one);
       const build = await startBuild(one);
       await one.saveMark(STREAM, build, through(3n), 1, REVISIONS);
-      equal(await two.startBuild(STREAM, new Map([['event', 7]])), 'conflict');
+      equal(await two.startBuild(STREAM, { reducers: new Map([['event', 7]]), totals: null }), 'conflict');
       equal((await two.build(STREAM))?.watermark.foldedThrough, 3n);
     },
   },

@@ -27,10 +27,13 @@ export interface ViewsHarness {
 
 export const STREAM = '0.events';
 export const EPOCH = 1;
-export const REVISIONS: Revisions = new Map([
-  ['event', 0],
-  ['task', 2],
-]);
+export const REVISIONS: Revisions = {
+  reducers: new Map([
+    ['event', 0],
+    ['task', 2],
+  ]),
+  totals: null,
+};
 
 export const through = (foldedThrough: bigint): WatermarkState => ({ ...NOTHING_FOLDED, foldedThrough });
 

@@ -10,6 +10,7 @@ import {
   type ViewState,
   type StreamMark,
   type WatermarkState,
+  NO_REVISIONS,
 } from '../../port.ts';
 
 type Saved = 'saved' | 'conflict';
@@ -17,7 +18,7 @@ type Save = Parameters<MemoryViews['saveMark']>;
 
 class InventsMarks extends MemoryViews {
   override async mark(stream: string): Promise<StoredMark | null> {
-    const invented = { watermark: NOTHING_FOLDED, epoch: FIRST_EPOCH, version: 0, revisions: new Map() };
+    const invented = { watermark: NOTHING_FOLDED, epoch: FIRST_EPOCH, version: 0, revisions: NO_REVISIONS };
     const isNew = !this.store.epochs.has(stream) && stream === '0.events' && this.store.rows.size === 0;
     return isNew && this.#looks++ === 0 && !this.#saves ? invented : super.mark(stream);
   }
@@ -140,7 +141,7 @@ export const markMutants: Mutants = {
   })),
   forgetsSkipped: keeping((watermark) => ({ ...watermark, skipped: watermark.skipped.slice(1) })),
   forgetsRevisions: saving(([stream, epoch, watermark, expected, revisions, ...notes]) => {
-    const kept = new Map(Object.entries(Object.fromEntries(revisions)).slice(0, 3));
+    const kept = { ...revisions, reducers: new Map([...revisions.reducers].slice(0, 3)) };
     return [stream, epoch, watermark, expected, kept, ...notes];
   }),
   forgetsNotes: saving((save) => save.slice(0, 5) as unknown as Save),

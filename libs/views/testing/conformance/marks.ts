@@ -205,16 +205,19 @@ export const markCases: readonly ConformanceCase<ViewsHarness>[] = [
     kills: 'forgetsRevisions',
     async run({ open }) {
       const views = await open();
-      const revisions: Revisions = new Map([
+      const reducers = new Map([
         ['event', 0],
         ['', 1],
         ['__proto__', 2],
         ['😀', 3],
         ['\uffff', 4_294_967_296],
       ]);
+      const revisions: Revisions = {
+        reducers,
+        totals: { definition: '(totals 2) {}', revision: 3, removed: ['a', 'b'] },
+      };
       await views.saveMark(STREAM, EPOCH, NOTHING_FOLDED, 0, revisions);
-      const stored = (await views.mark(STREAM))!.revisions;
-      deepEqual(new Map([...stored].sort()), new Map([...revisions].sort()));
+      deepEqual((await views.mark(STREAM))!.revisions, revisions);
     },
   },
   {

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { type AttributeValue, DynamoDBClient, GetItemCommand } from '@aws-sdk/client-dynamodb';
-import { NOTHING_FOLDED, type RegisterChange, type RemoveChange, type Views } from '../../port.ts';
+import { NOTHING_FOLDED, type RegisterChange, type RemoveChange, type Views, NO_REVISIONS } from '../../port.ts';
 import { createViewsTable } from '../../dynamodb/tables.ts';
 import { keyOf } from '../../dynamodb/views-table.ts';
 
@@ -58,7 +58,7 @@ export function remove(id: string, member: string): RemoveChange {
 }
 
 export async function show(views: Views): Promise<void> {
-  await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, new Map());
+  await views.saveMark(STREAM, 1, NOTHING_FOLDED, 0, NO_REVISIONS);
 }
 
 export async function bodyOf(views: Views, id: string): Promise<string | undefined> {

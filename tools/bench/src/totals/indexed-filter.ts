@@ -1,7 +1,7 @@
 // A filter on an indexed field among 1,000,000 records, against the same among 10,000, on SQLite and on Postgres.
 import { strict as assert } from 'node:assert';
 import { startServices } from '@tidemark/tools-services';
-import { FIRST_EPOCH, NOTHING_FOLDED, type ViewChange, type Views, parseWhere } from '@tidemark/views';
+import { FIRST_EPOCH, NOTHING_FOLDED, type ViewChange, type Views, parseWhere, NO_REVISIONS } from '@tidemark/views';
 import { connectPostgresViews } from '@tidemark/views/postgres';
 import pg from 'pg';
 import { ViewsFile } from '../fold/views-file.ts';
@@ -93,7 +93,7 @@ async function compare(store: string, both: readonly Views[], sizes: readonly nu
 }
 
 async function fill(store: string, views: Views, size: number): Promise<void> {
-  await views.saveMark(STREAM, FIRST_EPOCH, NOTHING_FOLDED, 0, new Map());
+  await views.saveMark(STREAM, FIRST_EPOCH, NOTHING_FOLDED, 0, NO_REVISIONS);
   for (let from = 0; from < size; from += BATCH)
     await views.apply(
       STREAM,

@@ -167,7 +167,7 @@ export class FoldJudge {
     for (const seq of truth.overdue) if (seq <= foldedThrough && !isSkipped(mark, seq)) truth.overdue.delete(seq);
     truth.through = foldedThrough;
     truth.version = mark.version;
-    const [revision, totalsRevision] = [mark.revisions.get('sim') ?? -1, totalsRevisionOf(mark)];
+    const [revision, totalsRevision] = [mark.revisions.reducers.get('sim') ?? -1, totalsRevisionOf(mark)];
     if (revision < truth.revision || totalsRevision < truth.totalsRevision)
       this.wrong(`FLD-7: epoch ${mark.epoch} of ${stream} has a lower revision than the one before it`);
     Object.assign(truth, { revision, totalsRevision });
@@ -245,7 +245,7 @@ class Look {
     this.#stream = stream;
     this.mark = mark;
     this.#views = views;
-    this.#reducers = new Reducers([reducerOf(mark.revisions.get('sim') ?? 0)]);
+    this.#reducers = new Reducers([reducerOf(mark.revisions.reducers.get('sim') ?? 0)]);
   }
 
   /** Returns what of the op is neither in the rows nor excused, or null if nothing is. */

@@ -1,6 +1,6 @@
 import { type Reducer, Reducers } from '@tidemark/fold';
 import type { SequencedOp } from '@tidemark/op-store';
-import { type Document, FIRST_EPOCH, type Views } from '@tidemark/views';
+import { type Document, FIRST_EPOCH, type Views, NO_REVISIONS } from '@tidemark/views';
 import { MemoryViews } from '@tidemark/views/testing';
 import { POISON_KIND } from './sim-views.ts';
 
@@ -17,7 +17,7 @@ export async function fullFold(
   const reducers = new Reducers([reducer]);
   const views = new MemoryViews();
   const nothing = { foldedThrough: 0n, ahead: [], holes: [], skipped: [], floor: 0n };
-  await views.saveMark(stream, FIRST_EPOCH, nothing, 0, new Map());
+  await views.saveMark(stream, FIRST_EPOCH, nothing, 0, NO_REVISIONS);
   for (const op of ops) {
     const reduced = reducers.reduce(op);
     if (reduced.kind === 'folded' && op.op.targetKind !== POISON_KIND)

@@ -35,7 +35,7 @@ export function simTables(streams: readonly string[], revision: number): FoldTab
 
 /** Returns the revision of the table whose totals the epoch has, or -1 if it has none. */
 export function totalsRevisionOf({ revisions }: StoredMark): number {
-  return [...revisions].find(([name]) => name.startsWith('(totals'))?.[1] ?? -1;
+  return revisions.totals?.revision ?? -1;
 }
 
 interface Ride {
