@@ -27,10 +27,16 @@ test('the rules of a table are found by its stream, and watchers hear only of st
   await show({ 'tables/a.json': text({ revision: 1 }), 'tables/b%2Ec.json': text({}) });
   expect([...tables.all().keys()]).toEqual(['0.a', '0.b%2Ec']);
   expect([tables.rulesOf('0.b%2Ec'), tables.rulesOf('notes')]).toMatchObject([{ table: 'b.c' }, null]);
-  await show({ 'tables/a.json': text({ revision: 2 }), 'tables/b%2Ec.json': text({ ordered: true }) });
+  await show({ 'tables/a.json': text({ revision: 2 }), 'tables/b%2Ec.json': text({ require_id: true }) });
   await show({ 'tables/a.json': text({ revision: 2 }) });
   expect(changes).toEqual([['0.a', '0.b%2Ec'], ['0.a'], ['0.b%2Ec']]);
   expect([tables.rulesOf('0.a'), tables.rulesOf('0.b%2Ec')]).toMatchObject([{ revision: 2 }, null]);
+});
+
+test('the rules tell a table that needs no order from one that does not say', async () => {
+  const { tables, show } = open();
+  await show({ 'tables/a.json': text({ ordered: true }), 'tables/b.json': text({ ordered: false }), 'tables/c.json': text({}) });
+  expect([...tables.all().values()].map(({ ordered }) => ordered)).toEqual([true, false, undefined]);
 });
 
 test('a bad file keeps the last valid rules, is logged once, and has no effect on other tables', async () => {
