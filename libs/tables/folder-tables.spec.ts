@@ -35,7 +35,11 @@ test('the rules of a table are found by its stream, and watchers hear only of st
 
 test('the rules tell a table that needs no order from one that does not say', async () => {
   const { tables, show } = open();
-  await show({ 'tables/a.json': text({ ordered: true }), 'tables/b.json': text({ ordered: false }), 'tables/c.json': text({}) });
+  await show({
+    'tables/a.json': text({ ordered: true }),
+    'tables/b.json': text({ ordered: false }),
+    'tables/c.json': text({}),
+  });
   expect([...tables.all().values()].map(({ ordered }) => ordered)).toEqual([true, false, undefined]);
 });
 
