@@ -25,7 +25,7 @@ const run = runOn(EVENTS);
 test('INV-3: accepted events that a new filter or the passing time leaves out are counted, as is the history', async () => {
   const accepted = { strays: { found: { ...NO_STRAYS, undated: 3n, future: 1n }, futureFrom: '2027-01-02' } };
   const { job, ledger } = factsOf(accepted, { query: { where: '{"customer":"acme"}' } });
-  expect(await countStrays(run, job.query, ledger.headers, Date.parse('2026-02-01'))).toMatchObject({
+  expect(await countStrays(run, job.query, ledger.headers, Date.parse('2027-02-01'))).toMatchObject({
     found: { undated: 1n, future: 0n },
     dropped: { undated: 2n, future: 0n },
     left: { undated: 0n, future: 1n },
@@ -36,7 +36,7 @@ test('INV-3: accepted events that a new filter or the passing time leaves out ar
 
 describe('INV-3: after a change of the filter,', () => {
   const ACME = { query: { where: '{"customer":"acme"}' } };
-  const NOW_MS = Date.parse('2026-02-01');
+  const FUTURE_MS = Date.parse('2027-02-01');
 
   test.each([
     ['dropped', 'undated', null, 2n],
@@ -48,7 +48,7 @@ describe('INV-3: after a change of the filter,', () => {
     for (let arrivesAt = 0, queries = 1; arrivesAt < queries; arrivesAt++) {
       queries = 0;
       const racing: RunQuery = (parameters) => (queries++ < arrivesAt ? run : later)(parameters);
-      const strays = await countStrays(racing, job.query, ledger.headers, NOW_MS);
+      const strays = await countStrays(racing, job.query, ledger.headers, FUTURE_MS);
       expect(strays[fact]?.[name]).toBeGreaterThanOrEqual(count);
     }
   });
@@ -56,7 +56,7 @@ describe('INV-3: after a change of the filter,', () => {
   test('a table without such events gets only the filters as the user wrote them', async () => {
     const { job, ledger } = factsOf({}, ACME);
     const query = jest.fn(runOn([]));
-    await countStrays(query, job.query, ledger.headers, NOW_MS);
+    await countStrays(query, job.query, ledger.headers, FUTURE_MS);
     expect(new Set(query.mock.calls.map(([{ where }]) => where))).toEqual(new Set([ACME.query.where, undefined]));
   });
 });

@@ -130,7 +130,11 @@ describe('INV-3: the verdict', () => {
     ],
     ['rejects that were deleted again', Array(2).fill(outside(flaw('deleted-rejects', 2))), 'deleted-rejects=2'],
     ['an undeclared free tier', [FREE_TIER], 'ungrouped.customer=14'],
-    ['another field than was declared', [{ ...FREE_TIER, accept: 'ungrouped.user' }], 'ungrouped.customer=14'],
+    [
+      'another field than was declared',
+      [{ ...FREE_TIER, accept: 'ungrouped.user' }],
+      'ungrouped.user,ungrouped.customer=14',
+    ],
     ['more than was accepted', [{ ...NO_PRICE, accept: 'missing=1' }], 'missing.price=2'],
     ['the same flaw in the next month', [NO_PRICE, NO_PRICE], 'missing.price=2'],
     ['a flawed late event', [NO_PRICE, { previous: { warnings: [flaw('missing', 3, 'price')] } }], 'missing.price=1'],

@@ -1,4 +1,4 @@
-export { judge, parseAccepted, type InvoiceVerdict } from './accept.ts';
+export { findDeclared, judge, type JudgedWarning, parseAccepted, type InvoiceVerdict } from './accept.ts';
 export { collectFacts } from './collect.ts';
 export { decideInvoice, INVOICE_CAUSES } from './decide.ts';
 export { parseDefinition } from './definition.ts';

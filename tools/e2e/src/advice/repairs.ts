@@ -104,7 +104,7 @@ function lacking(cause: string, field: string, values: readonly unknown[]): Repa
   };
 }
 
-/** Runs the command that February's invoice prints below its warning. */
+/** Runs the command that February's invoice prints for the cause. */
 async function listFlawed(site: BilledSite): Promise<Outcome> {
   const listed = await site.paste(await site.bill(2), 'list them with');
   expect(listed.stderr).toMatch(/import them corrected and with new ids, and void them once that has succeeded/);

@@ -1,0 +1,101 @@
+// The command with which a user begins to deal with each cause of a failed invoice or strict query.
+import type { Warning } from '@tidemark/billing';
+import { rejectsTable } from '@tidemark/tables';
+import { type QueryParameters, streamName } from '@tidemark/wire';
+import type { Call } from '../kit/command.ts';
+import { shellCommand } from '../kit/shell.ts';
+import { topicOf } from '../reading/pages.ts';
+
+/** The command whose result was judged. */
+export interface Origin {
+  readonly call: Call;
+  readonly stream: string;
+  readonly query: QueryParameters;
+  /** The place of the earlier invoices. Null if there are none, and undefined if the command does not know. */
+  readonly invoices?: string | null | undefined;
+  /** The command that prints the rows which the failed one withholds. */
+  readonly draft?: string;
+}
+
+/** The causes that count the events of a whole total, whatever the query's range and filter. */
+export const OF_WHOLE_TOTAL: readonly string[] = ['mistyped'];
+
+/** Whether `query --events` takes this value. */
+export const isEventSelector = (text: string): boolean =>
+  /^(all|undated|mistyped|(ungrouped|missing|unreadable|mistyped)\..+)$/s.test(text);
+
+/** Returns a few words, a colon, and the command that lists what the warning counts, or repairs it. */
+export function describeNextStep(warning: Warning, origin: Origin): string {
+  const { call, stream, draft } = origin;
+  const ofRelay = pickOptions(call, 'relay');
+  const ofFold = pickOptions(call, 'fold');
+  const { tenant = '0', table = stream } = topicOf(stream) ?? {};
+  const list = formatEventsCommand(warning, origin);
+  if (list !== null) return `list them with: ${list}`;
+  switch (warning.cause) {
+    case 'rejects':
+      return `to bill them, review and import the output of: ${formatRejectsCommand(origin)}`;
+    case 'deleted-rejects':
+      return `review them with: ${shellCommand(['documents', streamName(tenant, rejectsTable(table))], ofFold)}`;
+    case 'dead-letters':
+      return `review them with: ${shellCommand(['dlq', 'list'], { tenant, ...ofRelay })}`;
+    case 'queue-losses':
+    case 'restores':
+      return `resend the events of that time, except voided and erased ones, with: ${formatImportCommand(origin)}`;
+    case 'old-format':
+      return `repair it with: ${shellCommand(['fold', 'rebuild', stream], ofFold)}`;
+    case 'skipped-ops':
+    case 'unreadable-ops':
+    case 'held-rebuild':
+    case 'deleted-ops':
+    case 'lost-ops':
+      return `see the state of the total with: ${shellCommand(['fold', 'mark', stream], ofFold)}`;
+    case 'definition':
+    case 'empty':
+      return `see what the total counts with: ${formatQueryCommand(call, {})}`;
+    default:
+      return draft === undefined ? 'review the printed rows' : `review the rows with: ${draft}`;
+  }
+}
+
+export function formatImportCommand({ call: { values }, stream }: Origin): string {
+  const topic = topicOf(stream);
+  return shellCommand(['ingest', 'FILE'], {
+    table: topic?.table,
+    // Even 0 is given, because the import would take the context's tenant.
+    tenant: topic?.tenant,
+    context: values.context,
+    ingest: values.relay === undefined ? undefined : 'URL',
+    'token-file': values['token-file'],
+  });
+}
+
+function formatRejectsCommand({ call, stream, query, invoices }: Origin): string {
+  const { tenant, table = stream } = topicOf(stream) ?? {};
+  return shellCommand(['table', 'rejects', table, 'print', '--new-ids', '--skip-retries'], {
+    invoices: invoices ?? undefined,
+    where: query.where,
+    tenant: tenant === '0' ? undefined : tenant,
+    ...pickOptions(call, 'endpoint', 'relay'),
+  });
+}
+
+/** Returns null if the warning is not about events in the log. */
+function formatEventsCommand({ cause = '', field = '', query }: Warning, origin: Origin): string | null {
+  const events = cause === 'misdated' ? 'all' : [`${cause}.${field}`, cause].find(isEventSelector);
+  if (events === undefined) return null;
+  const scope: QueryParameters = OF_WHOLE_TOTAL.includes(cause) ? {} : (query ?? origin.query);
+  const { from, to, arrived_from, arrived_to, where } = scope;
+  const range = { from, to, 'arrived-from': arrived_from, 'arrived-to': arrived_to };
+  return formatQueryCommand(origin.call, { ...range, where, events });
+}
+
+function formatQueryCommand(call: Call, options: Call['values']): string {
+  const target = pickOptions(call, 'tenant', 'fold', 'relay');
+  return shellCommand(['query', ...call.args.slice(0, 2)], { ...options, ...target });
+}
+
+/** Returns these options of the call, and those that say who calls. */
+function pickOptions({ values }: Call, ...names: string[]): Call['values'] {
+  return Object.fromEntries([...names, 'context', 'token-file'].map((name) => [name, values[name]]));
+}
