@@ -77,10 +77,13 @@ describe('at the start', () => {
     });
 
   for (const user of ['owner', 'stranger', 'postgres'])
-    postgresTest(`${user} begins another installation without a search path, and warns once`, async ({ endpoint }) => {
+    postgresTest(`${user} begins another installation only with a search path`, async ({ endpoint }) => {
       const sql = await install(endpoint, inLive('owner'));
       await sql('ALTER ROLE owner RESET search_path');
-      expect((await start(endpoint, user)).warnings).toEqual([like(inLive(user))]);
+      await expect(start(endpoint, user)).rejects.toThrow(`${inLive(user)} and restart; for a separate installation`);
+      await sql(`ALTER ROLE ${user} SET search_path = public`);
+      expect((await start(endpoint, user)).warnings).toEqual([]);
+      await sql(`ALTER ROLE ${user} RESET search_path`);
       expect((await start(endpoint, user)).warnings).toEqual([]);
     });
 
@@ -114,12 +117,20 @@ describe('at the start', () => {
     ['currentSchema=public,extensions', null],
     [withPath('pg_catalog,public'), null],
   ] as const)
-    postgresTest(`${parameters} uses the tables of public, and warns of ${meant ?? 'nothing'}`, async (server) => {
+    postgresTest(`${parameters} ${meant ? 'is refused' : 'uses the tables of public'}`, async (server) => {
       await install(server.endpoint, '');
-      const service = await start(server.endpoint, 'owner', parameters);
-      expect(await service.readSchema()).toBe('public');
-      expect(service.warnings).toEqual(meant === null ? [] : [like(`uses the schema public, not ${meant},`)]);
+      const starting = start(server.endpoint, 'owner', parameters);
+      if (meant !== null) return expect(starting).rejects.toThrow(`uses the schema public, not ${meant},`);
+      const service = await starting;
+      expect([await service.readSchema(), service.warnings]).toEqual(['public', []]);
     });
+
+  postgresTest("a later schema with the user's name does not stop an installation", async ({ endpoint }) => {
+    const sql = await install(endpoint, '');
+    await sql('CREATE SCHEMA AUTHORIZATION owner');
+    const service = await start(endpoint, 'owner');
+    expect([await service.readSchema(), service.warnings]).toEqual(['public', [like('not owner,')]]);
+  });
 });
 
 describe('without a restart', () => {

@@ -64,14 +64,12 @@ postgresTest(
 
     await query(endpoint, ADVICE);
     mount('second', '?schema=staging');
+    const ignored = expect.stringMatching(/error +stores .*uses the schema live, not staging/);
+    expect(await site.run('doctor')).toMatchObject({ code: 1, stdout: ignored });
+    mount('second');
     await site.start();
     await send(100);
     await eventually(() => expectSum(111));
-    const reports = [
-      (await site.run('doctor')).stdout,
-      ...site.processes().map((service) => service.warnings().join()),
-    ];
-    for (const report of reports) expect(report).toContain('uses the schema live, not staging');
   },
   240_000,
 );
