@@ -55,13 +55,29 @@ clusterTest(
 );
 
 clusterTest(
+  'BRK-4: without a number of copies, a new installation gets three, and an existing one keeps its own',
+  async ({ endpoints }) => {
+    spec = new SpecBroker(endpoints, PERSISTENT);
+    await using operator = await operatorOf(endpoints);
+    const copiesOf = async (name: string) =>
+      (await operator.streams.info(`${spec.prefix}_${name}`)).config.num_replicas;
+    await spec.start({}, 1_000_000n);
+    for (const name of ['LEASES', `INGEST_${TENANT}`, `DLQ_${TENANT}`]) expect(await copiesOf(name)).toBe(3);
+    await spec.open({ replicas: 1 });
+    await (await spec.open()).openQueue('new', 1_000_000n);
+    expect([await copiesOf('LEASES'), await copiesOf('INGEST_new')]).toEqual([1, 1]);
+  },
+  120_000,
+);
+
+clusterTest(
   'BRK-4: one copy on a cluster, and a stream that does not sync, get a warning',
   async ({ endpoints }) => {
     spec = new SpecBroker(endpoints, PERSISTENT);
     await using operator = await operatorOf(endpoints);
     const name = `${spec.prefix}_INGEST_${TENANT}`;
     await operator.streams.add({ name, persist_mode: 'async' } as never);
-    const { broker } = await spec.start({}, 1_000_000n);
+    const { broker } = await spec.start({ replicas: 1 }, 1_000_000n);
     expect(await broker.verifyQueues()).toEqual([]);
     expect(broker.warnings!()).toEqual([
       expect.stringMatching(/and 2 more: a single replica .*TIDEMARK_NATS_REPLICAS=3/),

@@ -106,7 +106,7 @@ test.each([
 
 test('a cluster with too few servers for the copies is told with the cure', () => {
   expect(faultOf(refusal(10005, 'no suitable peers for placement')).message).toMatch(
-    /restart the missing one, or use fewer replicas$/,
+    /restart the missing one, or lower TIDEMARK_NATS_REPLICAS$/,
   );
 });
 

@@ -49,7 +49,7 @@ const NOT_ALLOWED = new Map<number, string>([
   [10026, 'allow the account a consumer for each queue'],
   [10027, 'allow the account more streams, two for each tenant and partition, and one more'],
   [10113, 'set max_bytes of the stream'],
-  [10120, 'give the account limits for streams with that many replicas'],
+  [10120, 'give the account limits for streams with that many replicas, or set TIDEMARK_NATS_REPLICAS'],
   [10121, 'allow the account as many, or create the consumer yourself'],
   [10122, 'allow the account larger streams, or give the queue a smaller budget'],
 ]);
@@ -58,12 +58,15 @@ const FIXES = new Map<number, string>([
   [
     10047,
     'a queue reserves its budget, and a tenth more (at least 4 MiB) for dead letters; ' +
-      'raise max_file_store of NATS or max_file of the account, or lower INGEST_QUEUE_BYTES',
+      'raise max_file_store of NATS or max_file of the account, or lower the budget, INGEST_QUEUE_BYTES or ' +
+      'TIDEMARK_NATS_REPLICAS',
   ],
   [
     10005,
-    'each replica needs a server that has joined the cluster and has room; start or restart the missing one, or use fewer replicas',
+    'each replica needs a server that has joined the cluster and has room; start or restart the missing one, ' +
+      'or lower TIDEMARK_NATS_REPLICAS',
   ],
+  [10074, 'set TIDEMARK_NATS_REPLICAS=1'],
 ]);
 
 const WRONG_ACCESS = new Set<string>([

@@ -1,6 +1,6 @@
 import { serverTests } from '@tidemark/tools-services/testing';
 import { partitionNames } from '@tidemark/wire';
-import { SpecBroker, operatorOf } from '../testing/jetstream/broker.ts';
+import { SpecBroker, TENANT, operatorOf, publish } from '../testing/jetstream/broker.ts';
 
 const MIB = 2n ** 20n;
 
@@ -29,5 +29,37 @@ describe.each([
     for (const queue of fitting) await broker.openQueue(queue, 250n * MIB);
     await broker.checkRoom!(fitting, 250n * MIB);
     expect(await sizes()).toEqual([25, 25, 25, 25, 250, 250, 250, 250, 4]);
+  });
+});
+
+describe('a queue that the server has no room to enlarge', () => {
+  const natsTest = serverTests('nats', () => ({
+    natsConfiguration:
+      'accounts { A: { jetstream: { max_file: 400MB }, users: [{ user: a, password: a }] } }\nno_auth_user: a',
+  }));
+
+  natsTest('BRK-3: takes events and no room, with a warning, until it can grow', async ({ endpoint }) => {
+    spec = new SpecBroker(endpoint);
+    const old = await spec.open();
+    for (const tenant of [TENANT, 'other']) await old.openQueue(tenant, 100n * MIB);
+    await using operator = await operatorOf(endpoint);
+    const names = [`${spec.prefix}_INGEST_${TENANT}`, `${spec.prefix}_DLQ_${TENANT}`];
+    const sizes = () =>
+      Promise.all(names.map(async (name) => (await operator.streams.info(name)).config.max_bytes / Number(MIB)));
+    const warning = expect.stringMatching(/keeps its size and replicas: .*max_file/);
+
+    const broker = await spec.open();
+    await broker.openQueue(TENANT, 300n * MIB);
+    expect(await publish(broker, 'a')).toMatchObject({ kind: 'stored' });
+    expect([await broker.verifyQueues(), await sizes()]).toEqual([[], [100, 10]]);
+    expect(broker.warnings!()).toContainEqual(warning);
+
+    await operator.streams.delete(names[0]!);
+    expect([await broker.verifyQueues(), await sizes()]).toMatchObject([[{ repaired: true }], [100, 10]]);
+    expect(broker.warnings!()).toContainEqual(warning);
+
+    await old.openQueue('other', 10n * MIB);
+    expect([await broker.verifyQueues(), await sizes()]).toEqual([[], [300, 30]]);
+    expect(broker.warnings!()).not.toContainEqual(warning);
   });
 });

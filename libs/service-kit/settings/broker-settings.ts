@@ -44,7 +44,7 @@ export const brokerSettings = {
     .min(1)
     .max(5)
     .optional()
-    .describe('replicas per stream; 3 for a cluster; unset: unchanged, initially 1'),
+    .describe('replicas per stream; unset: unchanged, initially 3 on a cluster and otherwise 1'),
   TIDEMARK_NATS_CREDS_FILE: file().describe('NATS credentials file (JWT and seed)'),
   TIDEMARK_NATS_NKEY_FILE: file().describe('file with an nkey seed'),
   TIDEMARK_NATS_USER: z.string().min(1).optional().describe('NATS user; requires TIDEMARK_NATS_PASSWORD_FILE'),
