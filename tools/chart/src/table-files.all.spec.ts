@@ -19,8 +19,8 @@ for (const preset of PRESETS) {
   helmTest(`with ${preset}, a hook checks a copy of the table files, with placeholders for secrets`, async (helm) => {
     const objects = await render(helm.file, { ...TABLES, preset });
     expect(hooksIn(objects).map(({ kind, metadata }) => [kind, metadata.annotations?.['helm.sh/hook']])).toEqual([
-      ['ConfigMap', 'pre-upgrade,pre-rollback'],
-      ['Pod', 'pre-upgrade,pre-rollback'],
+      ['ConfigMap', 'pre-upgrade'],
+      ['Pod', 'pre-upgrade'],
     ]);
     const files = dataOf(objects, 'tidemark-tenants');
     expect(dataOf(objects, 'tidemark-check')).toEqual({ ...files, placeholder: expect.any(String) });
@@ -63,69 +63,83 @@ helmTest(
   },
 );
 
-/** Each number as it is written, and as Helm would deploy it. */
-const ROUNDED = [
-  ['1234567890123456789', '1234567890123456800'],
-  ['9007199254740993', '9007199254740992'],
-  ['-9007199254740993', '-9007199254740992'],
-  ['12345678901234567890123', '1.2345678901234568e+22'],
-  ['0.1234567890123456789', '0.12345678901234568'],
-  ['1234567.123456789012', '1234567.123456789'],
-] as const;
+helmTest('the hook does without an account of extraObjects, and takes its pull secrets', async (helm) => {
+  const imagePullSecrets = [{ name: 'registry' }];
+  const extraObjects = [{ apiVersion: 'v1', kind: 'ServiceAccount', metadata: { name: 'shared' }, imagePullSecrets }];
+  const pod = { serviceAccount: { create: false, name: 'shared' } };
+  const spec = podSpecIn(await render(helm.file, { ...TABLES, pod, extraObjects }));
+  expect(spec).toMatchObject({ serviceAccountName: 'default', imagePullSecrets });
+});
+
 const WEBHOOK = 'stream: 0.calls, url: https://crm.example/in, secret_file: crm';
 
-helmTest(
-  'a number that Helm may have rounded is refused in a webhook, and in a table written as YAML',
-  async (helm) => {
-    const written = ROUNDED.map(([number]) => number).join(', ');
-    const rounded = ROUNDED.map(([, number]) => number).join(', ');
-    const values = `
+helmTest('YAML that Helm may have changed is refused, in each table and webhook', async (helm) => {
+  const values = `
     webhookSecrets: signing
     webhooks:
-      - { name: where, ${WEBHOOK}, where: { account: [${written}] } }
-      - { name: except, ${WEBHOOK}, except: [{ account: { gte: 1234567890123456789 } }] }
-      - { name: from, ${WEBHOOK}, from: 1234567890123456789 }
+      - { name: a, ${WEBHOOK}, where: { country: [DK, NO, SE] } }
+      - { name: b, ${WEBHOOK}, except: [{ code: 010 }] }
+      - { name: c, ${WEBHOOK}, from: 9007199254740993 }
+      - { name: exact, ${WEBHOOK}, from: 9007199254740991, headers: { x-note: '{"where":1234567890123456789}' } }
     tenants:
-      0/tables/totals.json: { totals: { usage: { where: { account: [${written}] } } } }
-      0/tables/voids.json: { void: [{ where: { account: 1234567890123456789 } }] }`;
-    const refusal = await renderText(helm.file, values).catch((error: Error) => error.message);
-    const ownFile = 'supply the whole file in files.RELAY_WEBHOOKS_FILE';
-    const asText = 'write the file as JSON text after a |, or pass it with --set-file';
-    expect(refusal.match(/^.*rounded.*$/gm)).toEqual([
-      `tenants.0/tables/totals.json: Helm may have rounded a number to ${rounded}: ${asText}`,
-      `tenants.0/tables/voids.json: Helm may have rounded a number to 1234567890123456800: ${asText}`,
-      `webhooks: Helm may have rounded a number of where to ${rounded}: ${ownFile}`,
-      `webhooks: Helm may have rounded a number of except to 1234567890123456800: ${ownFile}`,
-      `webhooks: Helm may have rounded a number of from to 1234567890123456800: ${ownFile}`,
-    ]);
+      0/tables/a.json: { grants: { customer: { insert: true }, backend: { insert: true } } }
+      0/tables/b.json: { totals: { usage: { where: { country: NO } } } }
+      0/tables/c.json: { void: [{ where: { account: 1 } }] }
+      0/tables/d.json: { schema: { enum: [on] } }
+      0/tables/e.json: { totals: { on: {} } }
+      0/tables/f.json: { totals: { 010: {} } }
+      0/tables/plain.json: { id_field: where, totals: { per_day: { by: [{ every: day }], sum: [total] } } }
+      0/tenant.json: { budget: 12345678901234567890123 }`;
+  const refusal = await renderText(helm.file, values).catch((error: Error) => error.message);
+  expect(refusal.match(/^.*Helm may.*as JSON text after a \|/gm)).toEqual(
+    [
+      'tenants.0/tables/a.json: Helm may have changed `grants`',
+      'tenants.0/tables/b.json: Helm may have changed `where`',
+      'tenants.0/tables/c.json: Helm may have changed `void`',
+      'tenants.0/tables/d.json: Helm may have changed `schema`',
+      'tenants.0/tables/e.json: Helm may have changed a name such as `on` or `010` to `true`',
+      'tenants.0/tables/f.json: Helm may have changed a name such as `on` or `010` to `8`',
+      'tenants.0/tenant.json: Helm may have rounded a number to 1.2345678901234568e+22',
+      'webhooks: in a, Helm may have changed `where`',
+      'webhooks: in b, Helm may have changed `except`',
+      'webhooks: in c, Helm may have rounded a number to 9007199254740992',
+    ].map((start) => expect.stringContaining(start)),
+  );
+});
+
+helmTest(
+  'the text of a table or of the webhooks is deployed as it is, and opens the way to receivers',
+  async (helm) => {
+    const where = '{"country":["NO",null],"account":1234567890123456789}';
+    const table = `{"grants":{"shop":{},"backend":{}},"void":[{"where":${where}}]}`;
+    const entry = `{"name":"crm","stream":"0.calls","url":"https://crm.example:8443/in","secret_file":"crm","where":${where}}`;
+    const values = `
+    webhooks: |
+      {"webhooks":[${entry}]}
+    tenants:
+      0/tables/calls.json: |
+        ${table}
+`;
+    await expect(renderText(helm.file, values)).rejects.toThrow(
+      'webhookSecrets: must name the Secret with the key crm',
+    );
+    const objects = objectsOf(await renderText(helm.file, `${values}    webhookSecrets: signing`));
+    expect(dataOf(objects, 'tidemark-webhooks')).toEqual({ 'webhooks.json': `{"webhooks":[${entry}]}\n` });
+    expect(dataOf(objects, 'tidemark-tenants')).toEqual({ '0.tables.calls.json': `${table}\n` });
+    expect(JSON.stringify(objects.filter(({ kind }) => kind === 'NetworkPolicy'))).toContain('"port":8443');
   },
 );
 
-helmTest(
-  'exact numbers, digits in strings, the numbers of a schema and the text of a file are deployed',
-  async (helm) => {
-    const numbers = '9007199254740991,-9007199254740991,0.000123456789012345,1.23456789012345e-7';
-    const where = String.raw`{"a":[${numbers},null,"1234567890123456789","\"1234567890123456789\\"]}`;
-    const text = '{"grants":{"shop":{},"backend":{}},"void":[{"where":{"account":1234567890123456789}}]}';
-    const values = `
-    webhookSecrets: signing
-    webhooks: [{ name: crm, ${WEBHOOK}, where: ${where} }]
-    tenants:
-      0/tables/exact.json: { void: [{ where: ${where} }] }
-      0/tables/schema.json: { schema: { maximum: 9223372036854775807 } }
-      0/tables/text.json: |
-        ${text}
-`;
-    const objects = objectsOf(await renderText(helm.file, values));
-    expect(dataOf(objects, 'tidemark-webhooks')?.['webhooks.json']).toContain(`"where":${where}`);
-    expect(dataOf(objects, 'tidemark-tenants')).toEqual({
-      '0.tables.exact.json': `{"void":[{"where":${where}}]}`,
-      // This is the same double.
-      '0.tables.schema.json': '{"schema":{"maximum":9223372036854776000}}',
-      '0.tables.text.json': `${text}\n`,
-    });
-  },
-);
+helmTest('a text in webhooks that is no webhooks file is refused', async (helm) => {
+  for (const [webhooks, problem] of [
+    ['{"webhooks":[],}', /webhooks: a text must be the JSON .*: invalid character/],
+    ['[]', /webhooks: a text must be the JSON /],
+    ['null', /webhooks: a text must be the JSON /],
+    ['{"webhooks":[{"name":"crm"}]}', /webhooks: entry 1 must have a url and a secret_file/],
+    ['{"webhooks":[{"url":"https://a","secret_file":"webhook-secrets/a@0.b"}]}', /cannot be a key of webhookSecrets/],
+  ] as const)
+    await expect(render(helm.file, { webhooks })).rejects.toThrow(problem);
+});
 
 helmTest('a table file keeps its characters, and is refused unless it is UTF-8', async (helm) => {
   const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-tables-'));

@@ -1,20 +1,38 @@
-{{/* A line for each table and webhook that would not be deployed as it was written. Takes the values as given. */}}
+{{/* A line for each table and webhook that may not be deployed as it was written. Takes the values as given. */}}
 {{- define "tidemark.changedFileProblems" }}
 {{- range $path, $content := .tenants }}
 {{- if kindIs "map" $content }}
-{{- /* Ingest itself reads the numbers of a schema as doubles. */}}
-{{- with include "tidemark.roundedNumbers" (omit $content "schema") }}
-tenants.{{ $path }}: Helm may have rounded a number to {{ . }}: write the file as JSON text after a |, or pass it with --set-file
+{{- with include "tidemark.yamlDamage" $content }}
+tenants.{{ $path }}: {{ . }}: write the file as JSON text after a |, or pass it with --set-file
 {{- end }}
-{{- else if ne $content (list $content | toJson | fromJsonArray | first) }}
-tenants.{{ $path }}: is not valid UTF-8, so Helm would replace some characters: save the file as UTF-8
+{{- else }}
+{{- include "tidemark.encodingProblem" (dict "at" (print "tenants." $path) "text" $content) }}
 {{- end }}
 {{- end }}
+{{- if kindIs "string" .webhooks }}
+{{- include "tidemark.encodingProblem" (dict "at" "webhooks" "text" .webhooks) }}
+{{- else }}
 {{- range $webhook := .webhooks }}
-{{- with include "tidemark.roundedNumbers" $webhook }}
-webhooks: Helm may have rounded a number of {{ $webhook.name }} to {{ . }}: supply the whole file in files.RELAY_WEBHOOKS_FILE
+{{- with include "tidemark.yamlDamage" $webhook }}
+webhooks: in {{ $webhook.name }}, {{ . }}: write the whole file, {"webhooks": [...]}, as JSON text after a |, or pass it with --set-file
 {{- end }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{/*
+Says what Helm may have changed in a value that was written as YAML, or nothing. Helm reads NO as false and 010 as 8,
+sorts keys, and can drop a null. Filters, grants and schemas are valid either way, so nothing else would notice that.
+*/}}
+{{- define "tidemark.yamlDamage" }}
+  {{- $json := toJson . }}
+  {{- $member := regexFind `[{,]"(grants|where|except|void|schema)":` $json | trimAll `{,":` }}
+  {{- $name := regexFind `[{,]"(true|false|[0-9.-]+)":` $json | trimAll `{,":` }}
+  {{- $rounded := include "tidemark.roundedNumbers" . }}
+  {{- if $member }}Helm may have changed `{{ $member }}`, because it reads NO as false and sorts keys
+  {{- else if $name }}Helm may have changed a name such as `on` or `010` to `{{ $name }}`
+  {{- else if $rounded }}Helm may have rounded a number to {{ $rounded }}
+  {{- end }}
 {{- end }}
 
 {{/* Lists the numbers in a value that may have lost digits, because Helm reads every number as a double. */}}
@@ -29,18 +47,9 @@ webhooks: Helm may have rounded a number of {{ $webhook.name }} to {{ . }}: supp
   {{- join ", " $rounded }}
 {{- end }}
 
-{{/* Changes that may be harmless, so that a refusal would stop releases that work. Takes the values. */}}
-{{- define "tidemark.changedFileWarnings" }}
-{{- range $path, $content := .tenants }}
-{{- if and (kindIs "map" $content) (kindIs "map" $content.grants) }}
-{{- if gt (without (values $content.grants) (dict "insert" false) | uniq | len) 1 }}
-WARNING: tenants.{{ $path }}: Helm has sorted the grants by name, and a caller with several roles gets the first. To keep your order, write the file as JSON text after a |.
-{{- end }}
-{{- end }}
-{{- end }}
-{{- range $name, $value := pick . "tenants" "webhooks" }}
-{{- if regexMatch `[{,]"(true|false)":` (toJson $value) }}
-WARNING: {{ $name }}: a field is named true or false, which is how Helm reads y, n, yes, no, on and off. Put such a name in quotes.
-{{- end }}
+{{/* Takes a file's `text`, and where it is `at` in the values. */}}
+{{- define "tidemark.encodingProblem" }}
+{{- if ne .text (list .text | toJson | fromJsonArray | first) }}
+{{ .at }}: is not valid UTF-8, so Helm would replace some characters: save the file as UTF-8
 {{- end }}
 {{- end }}
