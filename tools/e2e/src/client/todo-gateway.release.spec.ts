@@ -21,7 +21,7 @@ import {
 import { buildRelease, runWithClient } from '../testing/release.ts';
 import { root } from '../testing/root.ts';
 import { buildServices, ServiceProcess } from '../testing/service-process.ts';
-import { box, isSaved, write } from './todo-page.ts';
+import { box, FILL_STORAGE, isSaved, titlesOn, write } from './todo-page.ts';
 
 jest.setTimeout(300_000);
 
@@ -128,8 +128,6 @@ async function add(user: string, title: string): Promise<void> {
   expect(await me.push((await clientsOf(user)).relay)).toMatchObject({ stored: 1 });
 }
 
-const titlesOn = (page: Page) => page.evaluate(`[...document.querySelectorAll('li [type=text]')].map((t) => t.value)`);
-
 /** Puts the state of a writer into the browser, from an address that does not run the application. */
 async function leaveInBrowser(device: BrowserContext, state: Record<string, string>): Promise<Page> {
   const page = await device.newPage();
@@ -228,10 +226,6 @@ gatewayTest('ops that the second release left in the browser are pushed as they 
   await isSaved(page);
   expect((await (await clientsOf('mira')).relay.pull('u-mira')).ops).toEqual(ops);
 });
-
-const FILL_STORAGE = `for (let size = 2 ** 22; size >= 1; ) {
-  try { localStorage.fill = (localStorage.fill ?? '') + 'x'.repeat(size); } catch { size /= 2; }
-}`;
 
 gatewayTest(
   'with a full storage a page goes on showing changes, and says that it cannot keep an edit',
@@ -384,7 +378,7 @@ gatewayTest('a new browser says that the list has not loaded while the fold-work
   let page: Page;
   try {
     page = await open(await browser.newContext(), 'uma');
-    await page.waitForSelector('text=The list has not loaded: status 502');
+    await page.waitForSelector('text=The list has not loaded: the server cannot be reached');
     expect(await titlesOn(page)).toEqual([]);
   } finally {
     services[1] = new ServiceProcess('fold-worker', { ...settings, FOLD_ADDR: host });

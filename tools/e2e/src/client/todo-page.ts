@@ -10,3 +10,10 @@ export async function write(page: Page, title: string): Promise<void> {
 export const box = (title: string) => `li [aria-label="${title}"]`;
 
 export const isSaved = (page: Page) => page.waitForSelector('text=Everything is saved');
+
+export const titlesOn = (page: Page) =>
+  page.evaluate(`[...document.querySelectorAll('li textarea')].map((t) => t.value)`);
+
+export const FILL_STORAGE = `for (let size = 2 ** 22; size >= 1; ) {
+  try { localStorage.fill = (localStorage.fill ?? '') + 'x'.repeat(size); } catch { size /= 2; }
+}`;

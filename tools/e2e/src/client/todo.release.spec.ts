@@ -2,10 +2,11 @@ import { spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { browserTest } from '../testing/application.ts';
+import { type Browser, browserTest, type Page, sharedBrowser } from '../testing/application.ts';
+import { untilPasses } from '../testing/deployment.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 import { root } from '../testing/root.ts';
-import { box, isSaved, write } from './todo-page.ts';
+import { box, FILL_STORAGE, isSaved, titlesOn, write } from './todo-page.ts';
 
 const read = (file: string) => readFileSync(path.join(root, 'docs', file), 'utf8');
 
@@ -105,3 +106,109 @@ browserTest(
   },
   300_000,
 );
+
+describe('with the cursor left in a title', () => {
+  const withBrowser = sharedBrowser();
+  const TITLE = 'li:first-child textarea';
+  let todo: Awaited<ReturnType<typeof startTodo>>;
+  let users = 0;
+  beforeAll(async () => void (todo = await startTodo()), 120_000);
+  afterAll(() => todo.stop());
+
+  async function openOnPhone(browser: Browser) {
+    const page = await (await browser.newContext({ viewport: { width: 390, height: 600 } })).newPage();
+    await page.goto(`${todo.url}?user=typist${users}`);
+    return page;
+  }
+
+  /** Two devices of a new user show the item Tea. */
+  function pairTest(title: string, work: (here: Page, there: Page) => Promise<void>) {
+    const run = async (browser: Browser) => {
+      users++;
+      const [here, there] = [await openOnPhone(browser), await openOnPhone(browser)];
+      await write(here, 'Tea');
+      await there.waitForSelector(box('Tea'));
+      await isSaved(here);
+      await work(here, there);
+    };
+    test(title, () => withBrowser(title, run), 300_000);
+  }
+
+  const showsTitles = (page: Page, titles: string[]) =>
+    untilPasses(async () => expect(await titlesOn(page)).toEqual(titles));
+
+  async function rename(page: Page, title: string) {
+    await page.fill(TITLE, title);
+    await page.keyboard.press('Enter');
+  }
+
+  pairTest("another device's title shows, unless there is unsaved typing, which Escape drops", async (here, there) => {
+    await rename(here, 'Green tea');
+    await showsTitles(there, ['Green tea']);
+    await rename(there, 'Black tea');
+    await showsTitles(here, ['Black tea']);
+    await here.fill(TITLE, 'Mint');
+    await rename(there, 'White tea');
+    await write(there, 'Oil');
+    await showsTitles(here, ['Mint', 'Oil']);
+    expect(await here.textContent('#status')).toBe('Press Enter to save');
+    await here.keyboard.press('Escape');
+    await here.click('h1');
+    await isSaved(here);
+    expect(await titlesOn(here)).toEqual(['White tea', 'Oil']);
+  });
+
+  pairTest('a reload keeps what was typed', async (here, there) => {
+    await here.fill(TITLE, 'Green tea');
+    await here.reload();
+    for (const page of [here, there]) await showsTitles(page, ['Green tea']);
+  });
+
+  pairTest('an item that is deleted elsewhere comes back only by Enter', async (here, there) => {
+    await here.fill(TITLE, 'Gre');
+    await there.click(box('Delete Tea'));
+    await here.waitForSelector('text=deleted elsewhere');
+    await write(here, 'Oil');
+    await showsTitles(there, ['Oil']);
+    await rename(here, 'Green tea');
+    await showsTitles(there, ['Green tea', 'Oil']);
+  });
+
+  pairTest('a double click deletes one item, and spaces add none', async (here) => {
+    for (const title of ['Oil', '  ', 'Rye']) await write(here, title);
+    await here.dblclick(box('Delete Tea'));
+    expect(await titlesOn(here)).toEqual(['Oil', 'Rye']);
+  });
+
+  pairTest('a full storage undoes a tick, and keeps the typed texts', async (here) => {
+    await untilPasses(async () =>
+      expect(await here.evaluate('Object.keys(localStorage).join()')).not.toMatch('pushed'),
+    );
+    await here.evaluate(FILL_STORAGE);
+    await here.click(box('Tea'));
+    await write(here, 'Oil');
+    await rename(here, 'Green tea');
+    await here.waitForSelector('text=Your last change was not made');
+    expect(await here.evaluate(`document.querySelector('li input').checked`)).toBe(false);
+    expect([await here.inputValue('#add input'), await titlesOn(here)]).toEqual(['Oil', ['Green tea']]);
+  });
+
+  pairTest('while the services hang, the status stays in view below a long title', async (here, there) => {
+    const long = 'Wholemeal flour from the mill, the coarse kind. '.repeat(30).trim();
+    for (const service of services) service.kill('SIGSTOP');
+    try {
+      await rename(here, long);
+      await here.waitForSelector('text=Waiting for the network: 1');
+      const layout = `{
+        scrollTo(0, document.body.scrollHeight);
+        const title = document.querySelector('textarea');
+        [scrollY > 0, title.scrollHeight <= title.clientHeight + 1, document.querySelector('#status').getBoundingClientRect().top];
+      }`;
+      expect(await here.evaluate(layout)).toEqual([true, true, 0]);
+    } finally {
+      for (const service of services) service.kill('SIGCONT');
+    }
+    await showsTitles(there, [long]);
+    await isSaved(here);
+  });
+});

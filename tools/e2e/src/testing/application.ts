@@ -63,6 +63,8 @@ export interface Page {
   waitForEvent(name: 'download'): Promise<{ path(): Promise<string> }>;
   goto(url: string): Promise<unknown>;
   click(selector: string): Promise<void>;
+  dblclick(selector: string): Promise<void>;
+  inputValue(selector: string): Promise<string>;
   fill(selector: string, text: string): Promise<void>;
   selectOption(selector: string, label: string): Promise<unknown>;
   press(selector: string, key: string): Promise<void>;
