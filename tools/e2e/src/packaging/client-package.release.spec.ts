@@ -163,6 +163,12 @@ test.each([
   ).toBe('');
 });
 
+test("it loads without TextEncoder and TextDecoder, which Jest's jsdom lacks", async () => {
+  const script = `delete globalThis.TextEncoder; delete globalThis.TextDecoder;
+    console.log(typeof require('@tidemark/client').liveList, typeof require('@tidemark/client/exact').connectRelay);`;
+  expect(await application.run(process.execPath, application.write('jsdom.cjs', script))).toBe('function function\n');
+});
+
 const PAGE = `import { connectFold, connectRelay, writer } from '@tidemark/client';
 const given = new URLSearchParams(location.search);
 const relay = connectRelay({ url: given.get('relay') });
