@@ -17,7 +17,8 @@ interface JwtOptions {
   /** The URL of the issuer's keys, or the keys of a setting. */
   readonly keys: URL | JwtKeys;
   readonly issuer?: string | undefined;
-  readonly audience?: string | undefined;
+  /** Null accepts only tokens without an audience. */
+  readonly audience?: string | null | undefined;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -42,6 +43,7 @@ export async function openJwt(options: JwtOptions): Promise<Authenticator> {
         const payload = await (keys instanceof PublishedKeys
           ? payloadByPublished(jose, keys, token, options)
           : payloadByAny(jose, keys.usable, token, options));
+        if (options.audience === null && payload.aud !== undefined) return refused('unexpected "aud" claim');
         return callerOf(payload);
       } catch (error) {
         if (isTokensFault(jose, error)) return refused(error.message);
@@ -53,28 +55,14 @@ export async function openJwt(options: JwtOptions): Promise<Authenticator> {
   };
 }
 
-const NO_ISSUER: AuthProblem = {
-  kind: 'unsafe',
-  problem:
-    'tokens of any issuer with the keys of TIDEMARK_JWKS_URL are accepted, such as other customers of the provider',
-  fix: 'set TIDEMARK_JWT_ISSUER, and restart the service',
-};
-
-export const NO_AUDIENCE: AuthProblem = {
-  kind: 'unsafe',
-  problem: 'tokens that the issuer made for other applications are accepted',
-  fix: 'set TIDEMARK_JWT_AUDIENCE and restart the service, or require aud, azp or client_id in each rule',
-};
-
 const SEVERAL_LINES: AuthProblem = {
   kind: 'unsafe',
   problem: 'the lines of the shared JWT secret count as one secret, so a token signed with one line is refused',
   fix: 'give TIDEMARK_JWT_SECRET one line, and restart the service; to rotate without downtime, use public keys',
 };
 
-function findUnsafe({ keys, issuer, audience }: JwtOptions): AuthProblem[] {
-  if (keys instanceof URL)
-    return [...(issuer === undefined ? [NO_ISSUER] : []), ...(audience === undefined ? [NO_AUDIENCE] : [])];
+function findUnsafe({ keys }: JwtOptions): AuthProblem[] {
+  if (keys instanceof URL) return [];
   const secret = secretOf(keys);
   if (secret !== null) return Buffer.from(secret).toString().trim().includes('\n') ? [SEVERAL_LINES] : [];
   return keys.ignored.map((reason) => ({
@@ -88,7 +76,7 @@ function findUnsafe({ keys, issuer, audience }: JwtOptions): AuthProblem[] {
 function rulesOf({ issuer, audience, clock }: JwtOptions, algorithms: readonly string[]): JWTVerifyOptions {
   return {
     ...(issuer !== undefined && { issuer }),
-    ...(audience !== undefined && { audience }),
+    ...(typeof audience === 'string' && { audience }),
     algorithms: [...algorithms],
     requiredClaims: ['exp', 'sub'],
     clockTolerance: CLOCK_SKEW_SECS,

@@ -56,12 +56,16 @@ export const ruleList = z
 
 const listed = (names: Grant['streams'] | undefined): readonly string[] => (typeof names === 'object' ? names : []);
 
+export function matchesRule({ when = {} }: JwtRule, { claims }: Caller): boolean {
+  return Object.entries(when).every(([claim, any]) =>
+    [any].flat().some((value) => claimValues(claims, claim).includes(String(value))),
+  );
+}
+
 /** The caller with what every matching rule gives to it, besides what its token gives. */
 export function applyRules(rules: readonly JwtRule[], caller: Caller): AuthVerdict {
   const valuesOf = (claim: string) => claimValues(caller.claims, claim);
-  const matching = rules.filter(({ when = {} }) =>
-    Object.entries(when).every(([claim, any]) => [any].flat().some((value) => valuesOf(claim).includes(String(value)))),
-  );
+  const matching = rules.filter((candidate) => matchesRule(candidate, caller));
   const grants = [...caller.grants];
   for (const grant of matching.flatMap(({ grants }) => grants)) {
     const [tenants, streams] = [filled(grant.tenants, valuesOf), filled(grant.streams, valuesOf)];

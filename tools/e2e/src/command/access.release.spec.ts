@@ -62,6 +62,7 @@ test('SEC-1: doctor shows broken and unsafe authentication, of which others lear
   await once(issuer.listen(0, '127.0.0.1'), 'listening');
   const address = `http://127.0.0.1:${(issuer.address() as AddressInfo).port}`;
   Object.assign(site.env, { TIDEMARK_AUTH: 'jwt', TIDEMARK_JWKS_URL: address, TIDEMARK_JWT_ISSUER: address });
+  site.env['TIDEMARK_JWT_AUDIENCE'] = 'tidemark';
   const TIDEMARK_TOKEN = await addToken('observe', '*');
   const ofRelay = async (env: NodeJS.ProcessEnv) => {
     const { stdout } = await tidemark(env, 'doctor', '--json');
@@ -69,8 +70,8 @@ test('SEC-1: doctor shows broken and unsafe authentication, of which others lear
     return findings.filter(({ what }) => what.startsWith('relay: ')).map(({ level, what }) => `${level} ${what}`);
   };
   const like = expect.stringMatching;
-  const onlyKeys = { TIDEMARK_JWT_ISSUER: undefined, TIDEMARK_TOKENS_FILE: undefined };
-  expect(await ofRelay(onlyKeys)).toContainEqual(like(/^warning .* tokens of any issuer/));
+  expect(await ofRelay({ TIDEMARK_JWT_ISSUER: undefined })).toEqual([like(/^error relay: TIDEMARK_JWT_ISSUER: must/)]);
+  expect(await ofRelay({ TIDEMARK_JWT_AUDIENCE: undefined })).toEqual([like(/^error .* set TIDEMARK_JWT_AUDIENCE/)]);
 
   await Promise.all(SERVICES.map((name) => site.launch(name)));
   const { relay } = site.urls;
@@ -81,8 +82,7 @@ test('SEC-1: doctor shows broken and unsafe authentication, of which others lear
     like(/^error relay: TIDEMARK_TOKENS_FILE: .* not valid JSON/),
     like(/^warning relay: authentication needs attention/),
     like(/^warning .* no JWT is accepted/),
-    like(/^warning .* removed from it still work: not valid JSON/),
-    like(/^warning .* other applications/),
+    like(/^warning .* that you have not changed work: not valid JSON/),
   ]);
   const ready = async () => (await (await fetch(`${relay}/readyz`)).json()) as { warnings?: string[] };
   expect(await ready()).toMatchObject({ status: 'ok', warnings: [like(/^authentication needs attention/)] });
