@@ -16,5 +16,6 @@ export { Wakeups, type WakeupsOptions, wakingAppends } from './wakeups.ts';
 export type { Webhook } from './webhooks/entry.ts';
 export type { WebhookRequest } from './webhooks/request.ts';
 export type { Reply } from './webhooks/settle.ts';
+export { rewindToAdded } from './webhooks/start.ts';
 export { Webhooks, type WebhooksOptions } from './webhooks/webhooks.ts';
 export { QUEUE_LEASE_MS, queueLease } from './queue-leases.ts';

@@ -15,6 +15,8 @@ export interface Webhook extends ConsumerKey {
   readonly secretFile: string;
   /** The cursor of its row, when that is created. */
   readonly from: bigint | 'head';
+  /** When it was added to the file. From the head, it also gets the ops since then. */
+  readonly addedMs?: number | undefined;
   readonly limits: BatchLimits;
   readonly parkOn: readonly number[];
   /** If set, `limits.ops` is 1. */

@@ -68,6 +68,7 @@ const entrySchema = z.strictObject(
     url: z.string({ error: URL_FORM }).refine(isWebhookUrl, { error: URL_FORM }),
     secret_file: text(/./, 'must be the path of the file with the signing secret').refine(isNoSecret, NO_SECRET),
     from: z.union([z.literal('head'), integer(0n, I64_MAX, FROM)], { error: FROM }).default('head'),
+    added: z.iso.datetime({ offset: true, error: 'must be a time such as 2026-03-01T14:00:00Z' }).optional(),
     batch: integer(1n, BATCH_OPS_MAX).optional(),
     as: z.enum(SIGNED_FORMATS, `must be one of ${SIGNED_FORMATS.join(', ')}`).optional(),
     api_version: text(/^(\d{4}-\d\d|unstable)$/, "must be a version of Shopify's API, such as 2026-10").optional(),
@@ -120,7 +121,9 @@ export function parseWebhooks(bytes: Uint8Array, folder: string) {
     const limits = { ops: payload ? 1 : Number(batch ?? 100n), bytes: bytesMax };
     const secretFile = path.resolve(folder, secret_file);
     const parkOn = park_on.map(Number);
-    return { name, stream, url, secretFile, from, limits, parkOn, payload, where, except, isUnordered: !entry.ordered };
+    const start = { from, addedMs: entry.added === undefined ? undefined : Date.parse(entry.added) };
+    const isUnordered = !entry.ordered;
+    return { name, stream, url, secretFile, ...start, limits, parkOn, payload, where, except, isUnordered };
   });
 }
 

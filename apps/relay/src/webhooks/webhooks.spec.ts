@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
-import { MemoryConsumerStore, MemoryOpStore } from '@tidemark/op-store/testing';
+import { anOp, MemoryConsumerStore, MemoryOpStore } from '@tidemark/op-store/testing';
 import { Consumers } from '@tidemark/relay';
 import { Metrics } from '@tidemark/service-kit';
 import { WebhooksFile } from './file.ts';
@@ -74,6 +74,7 @@ describe('the file', () => {
     [fileWith({ ...CRM, url: '127.0.0.1:1/in' }), 'webhooks[0].url: must be an http or https URL'],
     [fileWith({ ...CRM, url: 'http://me:word@127.0.0.1:1' }), 'webhooks[0].url: must be an http or https URL without'],
     [fileWith({ ...CRM, from: -1 }), 'webhooks[0].from: must be "head"'],
+    [fileWith({ ...CRM, added: '2026-03-01' }), 'webhooks[0].added: must be a time'],
     [fileWith({ ...CRM, batch: 1.5 }), 'webhooks[0].batch: must be a whole number from 1 to 1000'],
     [fileWith({ ...CRM, ordered: false }), 'webhooks[0].ordered: false needs "as" or "payload"'],
     [fileWith({ ...CRM, except: { type: 'a' } }), 'webhooks[0].except: must list filters'],
@@ -107,7 +108,7 @@ describe('the file', () => {
     await expect(read(text)).rejects.toThrow(`RELAY_WEBHOOKS_FILE: ${file}: ${problem}`);
   });
 
-  test('is read again while the relay runs, a mistake changes nothing, and a short key is a warning', async () => {
+  test('is read again while the relay runs, a mistake pauses its webhooks, and a short key is a warning', async () => {
     const [time, random, stop] = [new ManualTime(), new SeededRandom(1), new AbortController()];
     const [consumers, opStore] = [new MemoryConsumerStore(), new MemoryOpStore()];
     const logged: object[] = [];
@@ -115,14 +116,22 @@ describe('the file', () => {
     const parts = { clock: time, sleeper: time, random, log, metrics: new Metrics('relay') };
     const rules = new Consumers({ ...parts, consumers, database: opStore, keeping: (_, __, write) => write() });
     const lifetime = { log: async () => null } as Parameters<typeof openWebhooks>[1]['lifetime'];
-    writeFileSync(file, fileWith(CRM));
+    const added = new Date(time.now()).toISOString();
+    await opStore.append('s', [anOp({ wallClock: '1969-01-01T00:00:00Z' }), anOp({ wallClock: added })]);
+    writeFileSync(file, fileWith({ ...CRM, added }));
     const open = (await openWebhooks(file, { consumers, opStore, rules, lifetime, wakeups: { listen() {} } }, parts))!;
     const leased = async () => (await consumers.ofStream('s')).flatMap(({ name, lease }) => (lease ? [name] : []));
-    expect(await consumers.ofStream('s')).toHaveLength(1);
+    expect(await consumers.ofStream('s')).toMatchObject([{ cursor: 1n }]);
+    await rules.move(CRM, 2n);
     const running = open.run(stop.signal);
+    while (`${await leased()}` !== 'crm') await turn(time.advance(1000));
     writeFileSync(file, fileWith({ ...CRM, batch: 0 }));
     while (open.warnings().length === 0) await turn(time.advance(1000));
-    expect([logged, await leased()]).toEqual([[{ reason: expect.stringContaining('webhooks[0].batch') }], ['crm']]);
+    await turn();
+    expect([logged, await leased()]).toEqual([[{ reason: expect.stringContaining('webhooks[0].batch') }], []]);
+    writeFileSync(file, fileWith({ ...CRM, added }));
+    while (`${await leased()}` !== 'crm') await turn(time.advance(1000));
+    expect(await consumers.ofStream('s')).toMatchObject([{ cursor: 2n }]);
     writeFileSync(file, fileWith({ ...CRM, name: 'other' }));
     while (`${await leased()}` !== 'other') await turn(time.advance(1000));
     expect(open.warnings()).toEqual([]);
