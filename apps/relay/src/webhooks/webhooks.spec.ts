@@ -117,7 +117,7 @@ describe('the file', () => {
     const rules = new Consumers({ ...parts, consumers, database: opStore, keeping: (_, __, write) => write() });
     const lifetime = { log: async () => null } as Parameters<typeof openWebhooks>[1]['lifetime'];
     const added = new Date(time.now()).toISOString();
-    await opStore.append('s', [anOp({ wallClock: '1969-01-01T00:00:00Z' }), anOp({ wallClock: added })]);
+    await opStore.append('s', [anOp({ opId: 'old', wallClock: '' }), anOp({ opId: 'new', wallClock: added })]);
     writeFileSync(file, fileWith({ ...CRM, added }));
     const open = (await openWebhooks(file, { consumers, opStore, rules, lifetime, wakeups: { listen() {} } }, parts))!;
     const leased = async () => (await consumers.ofStream('s')).flatMap(({ name, lease }) => (lease ? [name] : []));
