@@ -79,8 +79,8 @@ describe('a wait ends', () => {
 });
 
 describe('a cursor above the head', () => {
-  test('RLY-17: is told so with the head where the setting asks for it, also in place of a wait', async () => {
-    const relay = world.relay({ strictCursor: true });
+  test('RLY-17: is told so with the head if it has a wait, also one of 0', async () => {
+    const relay = world.relay();
     await relay.append('s', 'a', 'b');
     for (const waitMs of [0, 55_000]) {
       const seen = poll(relay, 3n, waitMs);
@@ -92,10 +92,10 @@ describe('a cursor above the head', () => {
     expect(right.map(idsIn)).toEqual([[], [], []]);
   });
 
-  test('RLY-17: is answered with the empty page where the setting does not ask', async () => {
-    const seen = poll(world.relay(), 3n, 0);
+  test('RLY-17: gets the empty page without a wait, unless the setting asks for the check', async () => {
+    const [seen, strict] = [poll(world.relay(), 3n, null), poll(world.relay({ strictCursor: true }), 3n, null)];
     await settle();
-    expect(textIn(seen)).toBe('{"ops":[],"next":3}');
+    expect([textIn(seen), strict.value]).toEqual(['{"ops":[],"next":3}', { kind: 'above_head', head: 0n }]);
   });
 
   test('RLY-17: is told by a stream of events whatever the setting, before it begins', async () => {

@@ -305,7 +305,7 @@ describe('parameters of a pull', () => {
 describe('pulls of something', () => {
   own();
 
-  test('RLY-1: an unknown query parameter is named in a header, and changes nothing else', async () => {
+  test('RLY-1: an unknown query parameter is named in a header, and under /v1 it is refused', async () => {
     const warningOf = async (path: string) => {
       const { status, headers } = await relay.get(path);
       return [status, headers['tidemark-warning']];
@@ -315,9 +315,14 @@ describe('pulls of something', () => {
       200,
       'sinse: unknown query parameter; this route has only since, limit, wait, stale; it was ignored',
     ]);
-    expect(await warningOf('/v1/streams/s?%0D%0Ax=1')).toEqual([
+    expect(await warningOf('/streams/s/machines?%0D%0Ax=1')).toEqual([
       200,
       '%0D%0Ax: unknown query parameter; this route has none; it was ignored',
+    ]);
+    expect(await warningOf('/v1/streams/s?hed=1')).toEqual([400, undefined]);
+    expect([await warningOf('/streams/s/ops?since=900'), await warningOf('/streams/s/ops?since=900&wait=0')]).toEqual([
+      [200, undefined],
+      [409, undefined],
     ]);
   });
 

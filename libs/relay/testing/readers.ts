@@ -128,7 +128,7 @@ export const idsOf = (page: string): string[] =>
 export const never = new AbortController().signal;
 
 /** A pull that may wait, and what has become of it. */
-export const poll = ({ pulls }: Relay, since: bigint, waitMs: number, gone = never, stream = 's') =>
+export const poll = ({ pulls }: Relay, since: bigint, waitMs: number | null, gone = never, stream = 's') =>
   watched(pulls.pull(stream, since, 500, waitMs, gone));
 
 export const textIn = (seen: { value: unknown }): string => String((seen.value as { page: RelayPage }).page.bytes);

@@ -99,12 +99,20 @@ export class ServiceProcess {
   /** Asks it to stop, as an orchestrator does, and tells how it ended. */
   async stop(): Promise<Exit> {
     this.kill('SIGTERM');
-    return this.exited;
+    return this.#ended();
   }
 
   /** Ends whatever still runs, hard. */
   async destroy(): Promise<void> {
     this.kill('SIGKILL');
-    await this.exited;
+    await this.#ended();
+  }
+
+  /** The command goes on after some refusals, so a parameter that it must not send would otherwise stay unnoticed. */
+  async #ended(): Promise<Exit> {
+    const exit = await this.exited;
+    const refused = exit.stdout.split('\n').find((line) => line.includes('"parameter refused"'));
+    if (refused !== undefined) throw new Error(`a caller sent a parameter that its route does not have: ${refused}`);
+    return exit;
   }
 }
