@@ -54,7 +54,7 @@ test('RLY-14: events are pages, asked for from the cursor on; heartbeats and rep
   );
   expect((await next()).value).toEqual({ ops: opsOf('a', 'b'), next: 7n });
   expect(service.seen[0]).toMatchObject({
-    url: 'http://service/streams/s/ops?since=5&wait=0',
+    url: 'http://service/streams/s/ops?since=5',
     headers: { accept: 'text/event-stream' },
   });
 });

@@ -4,7 +4,7 @@ import { parseStreamName } from '@tidemark/wire';
 import type { FoldSummary, FoldedStream, Paged } from '@tidemark/wire/responses';
 
 interface Sources {
-  readonly page: (after: string | null) => Promise<Paged<'streams', FoldedStream>>;
+  readonly page: (after: string | null, limit: number) => Promise<Paged<'streams', FoldedStream>>;
   readonly opStore: Pick<OpStore, 'floor'>;
   readonly clock: Clock;
 }
@@ -14,17 +14,21 @@ const MS_MAX = 2000;
 const FOREMOST_MAX = 5;
 
 /**
- * Reads pages of streams until it has STREAMS_MAX of them or MS_MAX have passed, so that a slow store answers in time.
+ * Reads pages of streams until it has `limit` of them or MS_MAX have passed, so that a slow store answers in time.
  */
-export async function summarise({ page, opStore, clock }: Sources, after: string | null): Promise<FoldSummary> {
+export async function summarise(
+  { page, opStore, clock }: Sources,
+  after: string | null,
+  limit = STREAMS_MAX,
+): Promise<FoldSummary> {
   const untilMs = clock.monotonic() + MS_MAX;
   const all: FoldedStream[] = [];
   let next = after;
   do {
-    const found = await page(next);
+    const found = await page(next, limit - all.length);
     all.push(...found.streams);
     next = found.next;
-  } while (next !== null && all.length < STREAMS_MAX && clock.monotonic() < untilMs);
+  } while (next !== null && all.length < limit && clock.monotonic() < untilMs);
   const rejects = [];
   for (const { stream, head } of all.filter(holdsRejects)) {
     const floor = await opStore.floor(stream);
