@@ -1,7 +1,7 @@
 import { type SenderSettings, isSigned } from '@tidemark/tables';
 import { type IngestResponse, refuse } from '../response.ts';
 import { EVERYTHING, type Permit, type IngestCaller, permitOf } from '../permission.ts';
-import { type TableSettings, type Tables, lookupRefusal } from '../tables.ts';
+import { type TableSettings, type Tables, grantRefusal, lookupRefusal } from '../tables.ts';
 import type { Headers } from './headers.ts';
 import { type BadSignature, type Signature, readSignature, signedAs } from './signatures.ts';
 
@@ -74,7 +74,7 @@ export function admitSender(head: SenderHead, tables: Tables): AdmittedSender | 
   if (head.sender !== undefined && head.hasQueryToken && sender.format !== 'cloudevents')
     return refusal(401, 'only a cloudevents table takes access_token: send the token in the header Authorization');
   const permit = permitOf(table.grants, head.sender ?? null);
-  if (permit === null) return refusal(403, 'forbidden: no role of the caller may insert into the table');
+  if (permit === null) return refusal(...grantRefusal(table));
   return { kind: 'admitted', tenant, table, sender, permit, signature: null };
 }
 
