@@ -11,7 +11,7 @@ const OWN_SETTINGS = [
   'DYNAMODB_ENDPOINT=http://127.0.0.1:1',
   'NATS_URL=nats://127.0.0.1:1',
   'FOLD_OPS_TABLE=production',
-  'RELAY_WEBHOOKS_FILE=missing.json',
+  'RELAY_RETENTION_FILE=missing.json',
 ];
 
 export let site: Site;

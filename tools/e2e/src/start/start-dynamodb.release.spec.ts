@@ -1,5 +1,6 @@
-import { appendFileSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { appendFileSync, copyFileSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { json, listenPlainly } from '@tidemark/service-kit/plain';
 import { descendantsOf, isAlive } from '@tidemark/tools-services';
 import { Launcher, type ServiceName } from '../testing/launcher.ts';
 import { root } from '../testing/root.ts';
@@ -27,6 +28,35 @@ withServers('it serves ./tables with only the addresses of the shell and .env, a
   await eventually(async () => expect(processes.filter(isAlive)).toEqual([]));
   expect(readdirSync(inSite('tmp'))).toEqual([]);
   expect(readdirSync(site.folder).sort()).toEqual(['.env', 'tables', 'tmp']);
+});
+
+withServers('it loads reducers and webhooks, names the settings that it ignores, and claims no index', async () => {
+  let deliveries = 0;
+  const receiver = await listenPlainly({ host: '127.0.0.1', port: 0 }, async () => json(String(++deliveries)));
+  try {
+    mkdirSync(inSite('tables/0/tables'), { recursive: true });
+    writeFileSync(inSite('tables/0/tables/rides.json'), '{"indexed":["customer"]}');
+    copyFileSync(path.join(root, 'docs/examples/riders.mjs'), inSite('riders.mjs'));
+    writeFileSync(inSite('secret'), `whsec_${Buffer.alloc(32, 1).toString('base64')}`);
+    const webhook = { name: 'crm', stream: '0.rides', url: receiver.url, secret_file: 'secret', from: 0 };
+    writeFileSync(inSite('webhooks.json'), JSON.stringify({ webhooks: [webhook] }));
+    appendFileSync(inSite('.env'), '\nRELAY_WEBHOOKS_FILE=webhooks.json\nTIDEMARK_TABLES_DIR=tables');
+    const running = start([], ['FOLD_REDUCERS=riders.mjs']);
+    await running.says(/^Try:/m);
+    const body = '{"event_id":"R-1","customer":"Bo","station":"north"}';
+    const headers = { 'content-type': 'application/json' };
+    await fetch(`${site.urls.ingest}/v1/ingest?table=rides`, { method: 'POST', headers, body });
+    const read = async (route: string) => (await fetch(site.urls.fold + route)).text();
+    await eventually(async () => expect(await read('/v1/streams/0.rides/documents/rider/Bo')).toContain('north'));
+    await eventually(async () => expect(deliveries).toBe(1));
+    expect(await read('/readyz')).toContain('has no indexes');
+    running.signal('SIGINT');
+    const ignored = /settings (.*) are ignored/.exec((await running.ended).stderr)?.[1];
+    expect(ignored).toMatch(/DYNAMODB_ENDPOINT, FOLD_OPS_TABLE, NATS_URL, RELAY_RETENTION_FILE/);
+    expect(ignored).not.toMatch(/REDUCERS|WEBHOOKS|TABLES_DIR|ADDR/);
+  } finally {
+    await receiver.close();
+  }
 });
 
 withServers('--stores keeps the events while a killed fold-worker starts again, and the total is exact', async () => {
