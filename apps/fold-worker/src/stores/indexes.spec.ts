@@ -15,10 +15,12 @@ const rides = (...members: string[]): FoldRules => ({
 });
 
 /** The store gives these answers first. */
-function keeperOf(...answers: ('busy' | Fault)[]) {
+function keeperOf(...answers: ('busy' | 'unsupported' | Fault)[]) {
   const rules = new Map<string, FoldRules>();
   const asked: (readonly FieldIndex[])[] = [];
   const warned: object[] = [];
+  const told: string[] = [];
+  const declared = [STATUS];
   const setIndexes = async (indexes: readonly FieldIndex[]) => {
     asked.push(indexes);
     const answer = answers.shift() ?? 'done';
@@ -27,12 +29,12 @@ function keeperOf(...answers: ('busy' | Fault)[]) {
   };
   const keeper = new IndexKeeper({
     views: { setIndexes },
-    declared: [STATUS],
+    declared,
     tables: { all: () => rules },
     sleeper: systemSleeper,
-    log: { info() {}, warn: (fields) => void warned.push(fields) },
+    log: { info: (_, message) => void told.push(message), warn: (fields) => void warned.push(fields) },
   });
-  return { keeper, rules, asked, warned, tick: () => keeper.tick(new AbortController().signal) };
+  return { keeper, rules, declared, asked, warned, told, tick: () => keeper.tick(new AbortController().signal) };
 }
 
 test('FLD-8: the indexes of reducers and tables are set once, and again when a table changes them', async () => {
@@ -53,4 +55,14 @@ test('FLD-8: indexes that could not be set are a warning, and are tried until th
   expect(warned).toEqual([{ indexes: [STATUS], reason: 'must be owner' }]);
   for (let ticks = 0; ticks < 3; ticks++) await tick();
   expect([asked.length, keeper.warnings()]).toEqual([3, []]);
+});
+
+test('FLD-8: a store without indexes warns until none is declared, and never calls one ready', async () => {
+  const { keeper, declared, warned, told, tick } = keeperOf('unsupported', 'unsupported');
+  await tick();
+  await tick();
+  expect([keeper.warnings(), warned.length]).toEqual([[expect.stringContaining('has no indexes')], 1]);
+  declared.pop();
+  await tick();
+  expect([keeper.warnings(), told]).toEqual([[], []]);
 });

@@ -15,6 +15,10 @@ interface IndexOptions {
 const LOOK_MS = 500;
 const RETRY_MS = 30_000;
 
+const NO_INDEXES =
+  'the store in FOLD_VIEWS has no indexes, so "indexed" has no effect, and filters read the whole kind; ' +
+  'remove "indexed" from the tables and reducers, and find documents by the prefix of their ids';
+
 /**
  * Keeps the indexes of the views in line with the reducers and the tables' files. Until an index is ready, filters find
  * the same documents, only more slowly.
@@ -37,7 +41,7 @@ export class IndexKeeper {
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       await this.tick(signal);
-      await this.#options.sleeper.sleep(this.#problem === null ? LOOK_MS : RETRY_MS, signal);
+      await this.#options.sleeper.sleep(this.#problem === null || this.#problem === NO_INDEXES ? LOOK_MS : RETRY_MS, signal);
     }
   }
 
@@ -50,9 +54,12 @@ export class IndexKeeper {
     const isNews = indexes.length > 0 || this.#set !== null;
     this.#set = null;
     try {
-      if ((await views.setIndexes(indexes, signal)) === 'busy') return;
-      [this.#set, this.#problem] = [text, null];
-      if (isNews) log.info({ indexes }, 'indexes are ready');
+      const result = await views.setIndexes(indexes, signal);
+      if (result === 'busy') return;
+      this.#set = text;
+      this.#problem = result === 'unsupported' && indexes.length > 0 ? NO_INDEXES : null;
+      if (this.#problem !== null) log.warn({ indexes }, this.#problem);
+      else if (isNews && result === 'done') log.info({ indexes }, 'indexes are ready');
     } catch (thrown) {
       if (signal.aborted) return;
       const fix = 'filters still work but may be slow, and the change will be retried';

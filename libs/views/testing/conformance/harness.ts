@@ -1,4 +1,4 @@
-import { deepEqual } from 'node:assert/strict';
+import { deepEqual, notEqual } from 'node:assert/strict';
 import type { MemoryViewsStore } from '../memory.ts';
 import {
   type Member,
@@ -73,7 +73,7 @@ export async function show(views: Views, stream = STREAM): Promise<void> {
 /** Gives exactly these fields or members of the kind `events` an index. */
 export async function index(views: Views, ...fields: readonly string[]): Promise<void> {
   const indexes = fields.map((field) => ({ kind: 'events', field }));
-  deepEqual(await views.setIndexes(indexes, new AbortController().signal), 'done');
+  notEqual(await views.setIndexes(indexes, new AbortController().signal), 'busy');
 }
 
 export async function memberOf(views: Views, id = 'e1', field = 'body', stream = STREAM): Promise<Member | undefined> {
