@@ -1,5 +1,6 @@
 import { type Fault, type Random, type Sleeper, asFault, backoffMs } from '@tidemark/kernel';
-import type { PublishOutcome } from '../port.ts';
+import { UNCHAINED } from '../chain.ts';
+import type { ChainLink, PublishOutcome } from '../port.ts';
 import { isSealRefusal, QUEUE_SEALED } from '../seal.ts';
 import type { Message } from './messages.ts';
 import {
@@ -19,6 +20,7 @@ export interface PublisherOptions {
 }
 
 interface Waiting extends QueueEntry {
+  readonly link: ChainLink;
   /** An earlier attempt was not answered. */
   mayBeStored: boolean;
   resolve(outcome: PublishOutcome): void;
@@ -43,10 +45,15 @@ export class Publisher {
     this.#options = options;
   }
 
-  publish(message: Message): Promise<PublishOutcome> {
+  publish(message: Message, link: ChainLink = UNCHAINED): Promise<PublishOutcome> {
     const { key, bytes } = entryOf(message);
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ message, key, bytes, mayBeStored: false, resolve, reject });
+      const end = (outcome: PublishOutcome): void => resolve(link.end(outcome));
+      const fail = (fault: Fault): void => {
+        link.end({ kind: 'unknown', detail: fault.message });
+        reject(fault);
+      };
+      this.#waiting.push({ message, key, bytes, link, mayBeStored: false, resolve: end, reject: fail });
       this.#running ??= this.#run();
     });
   }
@@ -80,16 +87,16 @@ export class Publisher {
   /** Tries until every message has its outcome. */
   async #publish(batch: readonly Waiting[]): Promise<void> {
     const { sleeper, random } = this.#options;
-    let left = batch;
+    let left = withoutBlocked(batch);
     for (let failures = 0; left.length > 0;) {
       try {
-        left = await this.#attempt(left);
+        left = withoutBlocked(await this.#attempt(left));
       } catch (thrown) {
         const fault = asFault(thrown);
         if (fault.code === 'disk_full') return refuse(left, 'full', fault.message);
         if (fault.outcome === 'not-done' && isSealRefusal(fault)) return refuse(left, 'sealed', QUEUE_SEALED);
         if (fault.code !== 'unavailable') throw fault;
-        if (fault.outcome === 'unknown') left = withoutKeyless(left, fault);
+        if (fault.outcome === 'unknown') left = withoutBlocked(withoutKeyless(left, fault));
         const waitMs = backoffMs(failures++, BACKOFF, random);
         if (this.tail.leftMs <= waitMs) return resolveAll(left, { kind: 'unavailable', detail: fault.message });
         await sleeper.sleep(waitMs);
@@ -134,6 +141,15 @@ export class Publisher {
 function without(batch: readonly Waiting[], resolved: readonly Waiting[]): Waiting[] {
   const isResolved = new Set(resolved);
   return batch.filter((publish) => !isResolved.has(publish));
+}
+
+/** Ends the messages that follow a failed one of their chain. */
+function withoutBlocked(waiting: readonly Waiting[]): readonly Waiting[] {
+  return waiting.filter(({ link, resolve }) => {
+    const failure = link.blockedBy();
+    if (failure !== undefined) resolve(failure);
+    return failure === undefined;
+  });
 }
 
 /**

@@ -41,7 +41,10 @@ export class IndexKeeper {
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       await this.tick(signal);
-      await this.#options.sleeper.sleep(this.#problem === null || this.#problem === NO_INDEXES ? LOOK_MS : RETRY_MS, signal);
+      await this.#options.sleeper.sleep(
+        this.#problem === null || this.#problem === NO_INDEXES ? LOOK_MS : RETRY_MS,
+        signal,
+      );
     }
   }
 

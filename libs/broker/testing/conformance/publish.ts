@@ -1,10 +1,12 @@
 import { deepEqual, equal, rejects } from 'node:assert/strict';
+import { PublishChain } from '../../chain.ts';
 import {
   type BrokerCase,
   type BrokerHarness,
   QUEUE_BYTES,
   TENANT,
   TOPIC,
+  drain,
   expectKind,
   expectTexts,
   fill,
@@ -136,6 +138,28 @@ export const publishCases: readonly BrokerCase[] = [
       );
       const came = (await take(worker)).toSorted((a, b) => Number(a.seq - b.seq));
       deepEqual(came.map(textOf), texts);
+    },
+  },
+  {
+    title: 'ING-3: a queue that keeps chains takes the longest prefix of one, and the messages of others',
+    kills: 'ignoresChains',
+    alsoFails: ['storesTooLarge', 'fullDropsOldest'],
+    async run(harness) {
+      const { broker, worker } = await start(harness, 10_000n);
+      if (!broker.keepsChains) return;
+      await store(broker, 'known', 'key');
+      const chain = new PublishChain();
+      const send = (text: string, key = text.slice(0, 9)) =>
+        broker.publish(TOPIC, Buffer.from(text), { idempotencyKey: key, link: chain.next() });
+      const tooLarge = 'x'.repeat(broker.bodyBytesMax + 1);
+      const chained = [send('known', 'key'), send(tooLarge), send('a'), send('b'.repeat(20_000)), send('c')];
+      const outcomes = await Promise.all([...chained, publish(broker, 'other')]);
+      deepEqual(
+        outcomes.map(({ kind }) => kind),
+        ['duplicate', 'too_large', 'stored', 'full', 'full', 'stored'],
+      );
+      await expectKind('full', send('d'));
+      deepEqual((await drain(worker)).sort(), ['a', 'known', 'other']);
     },
   },
   {
