@@ -1,8 +1,9 @@
-import type { Clock, Random, Sleeper } from '@tidemark/kernel';
+import { type Clock, type Random, Semaphore, type Sleeper } from '@tidemark/kernel';
 import {
   type Claim,
   type DedupeKey,
   type IdTransfer,
+  type MarkerChange,
   type MovableDeduplicator,
   RunningCalls,
   resolveRepeats,
@@ -12,6 +13,7 @@ import {
 } from '../index.ts';
 import { checkFormat, expiresAtNs } from './format.ts';
 import { joinedPuts, LevelFolder } from './level-folder.ts';
+import { saveMarkers } from './markers.ts';
 import { eventPut, putsOf } from './puts.ts';
 import { PendingClaims, type ReserveOptions, reserveDistinct } from './reserve.ts';
 import { StoredIds } from './stored-ids.ts';
@@ -56,6 +58,7 @@ class EmbeddedDeduplicator implements MovableDeduplicator {
   readonly #options: ReserveOptions;
   readonly #sweeper: Sweeper;
   readonly #calls = new RunningCalls();
+  readonly #markerTurns = new Semaphore(1);
 
   constructor(options: ReserveOptions, sweeper: Sweeper) {
     this.transfer = embeddedTransfer(options);
@@ -89,6 +92,10 @@ class EmbeddedDeduplicator implements MovableDeduplicator {
     return this.#calls.run(async () => {
       for (const { key, token } of claimedOf(claims)) this.#options.pending.drop(storedKeyOf(key), token);
     });
+  }
+
+  saveMarkers(changes: readonly MarkerChange[]): Promise<readonly bigint[]> {
+    return this.#calls.run(() => this.#markerTurns.run(() => saveMarkers(this.#options, changes)));
   }
 
   ping(): Promise<void> {

@@ -4,6 +4,7 @@ import {
   type ClaimedKey,
   type DedupeKey,
   type Deduplicator,
+  type MarkerChange,
   type StoredId,
   resolveRepeats,
   claimedOf,
@@ -39,6 +40,11 @@ export class MemoryDeduplicator implements Deduplicator {
   async release(claims: readonly Claim[]): Promise<void> {
     this.#assertOpen();
     this.giveBack(claimedOf(claims));
+  }
+
+  async saveMarkers(changes: readonly MarkerChange[]): Promise<readonly bigint[]> {
+    this.#assertOpen();
+    return changes.map(({ key, seen }) => this.store.saveMarker(storedKeyOf(key), key.fingerprint, seen));
   }
 
   async ping(): Promise<void> {
@@ -168,6 +174,13 @@ export class MemoryDedupeStore {
     this.committed.set(stored, { token, retentionMs, occurrence, fingerprint, sinceMs: this.#clock.now() });
     this.begun.delete(stored);
     this.#dropOwn(stored, token);
+  }
+
+  saveMarker(stored: string, value: bigint, seen: bigint | undefined): bigint {
+    const saved = this.committed.get(stored)?.fingerprint;
+    if (saved !== undefined && saved !== seen) return saved;
+    this.commit(stored, '0', 0, 0, value);
+    return value;
   }
 
   release(stored: string, token: string): void {

@@ -1,5 +1,13 @@
 import { assert, type Fault } from '@tidemark/kernel';
-import { type Claim, type ClaimedKey, type DedupeKey, type Deduplicator, claimedOf, storedKeyOf } from '../port.ts';
+import {
+  type Claim,
+  type ClaimedKey,
+  type DedupeKey,
+  type Deduplicator,
+  type MarkerChange,
+  claimedOf,
+  storedKeyOf,
+} from '../port.ts';
 
 export type ScriptedOperation = 'reserve' | 'commit' | 'release';
 
@@ -102,6 +110,10 @@ export class ScriptedDeduplicator implements Deduplicator {
         this.#forget(claim);
       }
     });
+  }
+
+  saveMarkers(changes: readonly MarkerChange[]): Promise<readonly bigint[]> {
+    return this.#inner.saveMarkers(changes);
   }
 
   ping(): Promise<void> {

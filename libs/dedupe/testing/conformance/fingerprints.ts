@@ -1,5 +1,5 @@
 import { deepEqual } from 'node:assert/strict';
-import { type Claim, claimedOf, type DedupeKey, type Deduplicator, lapsedClaim } from '../../port.ts';
+import { type Claim, claimedOf, type DedupeKey, type Deduplicator, MARKER_TABLE } from '../../port.ts';
 import { type DedupeCase, LEASE_MS, RETENTION_MS, SLACK_MS, claimOf, commitKey, keyOf } from './harness.ts';
 
 const HIGHEST = 2n ** 56n - 1n;
@@ -36,9 +36,32 @@ export const fingerprintCases: readonly DedupeCase[] = [
       time.advance(RETENTION_MS + SLACK_MS);
       await client.commit([await claimOf(client, printed('d', 4n)), await claimOf(client, keyOf('e'))], RETENTION_MS);
       deepEqual(await fingerprintsOf(client, ...'ade'), [HIGHEST, 4n, undefined]);
+    },
+  },
+  {
+    title: 'BRK-10: a marker changes only from the value that its writer has seen, and stays a committed key',
+    kills: 'overwritesMarkers',
+    alsoFails: ['forgetsFingerprints', 'retentionZeroEnds'],
+    async run({ open, time }) {
+      const client = await open();
+      const marker = (id: string, fingerprint: bigint) => ({ ...keyOf(id), table: MARKER_TABLE, fingerprint });
+      const change = (id: string, value: bigint, seen?: bigint) => ({ key: marker(id, value), seen });
+      await commitKey(client, marker('old', 0n), 0);
+      await claimOf(client, marker('claimed', 1n));
+      const first = [change('new', 5n), change('old', 5n), change('claimed', 5n), change('lost', 5n, 4n)];
+      deepEqual(await client.saveMarkers(first), [5n, 0n, 5n, 5n]);
+      deepEqual(await client.saveMarkers([change('old', HIGHEST, 0n), change('new', 6n, 4n)]), [HIGHEST, 5n]);
+      deepEqual(await client.saveMarkers([change('old', 3n, 0n)]), [HIGHEST]);
 
-      await client.commit([lapsedClaim(printed('a', 5n)), lapsedClaim(printed('g', 6n))], 0);
-      deepEqual(await fingerprintsOf(client, ...'acg'), [5n, 0n, 6n]);
+      const rivals = await Promise.all([7n, 8n, 9n].map((value) => client.saveMarkers([change('new', value, 5n)])));
+      const winner = rivals[0]![0];
+      deepEqual(rivals.flat(), [winner, winner, winner]);
+      time.advance(RETENTION_MS + SLACK_MS);
+      const claims = await client.reserve([marker('new', 1n), marker('old', 1n), marker('claimed', 1n)], LEASE_MS);
+      deepEqual(
+        claims.map((claim) => claim.status === 'duplicate' && claim.fingerprint),
+        [winner, HIGHEST, 5n],
+      );
     },
   },
   {

@@ -78,6 +78,13 @@ const storeMutants: Readonly<Record<string, MemoryParts>> = {
       override fingerprintOf(): undefined {}
     },
   ),
+  overwritesMarkers: withStore(
+    class extends MemoryDedupeStore {
+      override saveMarker(stored: string, value: bigint): bigint {
+        return super.saveMarker(stored, value, this.fingerprintOf(stored));
+      }
+    },
+  ),
   keepsBegunOccurrence: withStore(
     class extends MemoryDedupeStore {
       override commit(...[stored, token, retentionMs, occurrence, fingerprint]: Commit): void {
@@ -309,6 +316,8 @@ function rekey(inner: Deduplicator, otherKey: (key: DedupeKey) => DedupeKey): De
     },
     commit: (claims, retentionMs) => inner.commit(other(claims), retentionMs),
     release: (claims) => inner.release(other(claims)),
+    saveMarkers: (changes) =>
+      inner.saveMarkers(changes.map(({ key, seen }) => ({ key: { ...key, ...otherKey(key) }, seen }))),
     ping: () => inner.ping(),
     close: () => inner.close(),
   };
