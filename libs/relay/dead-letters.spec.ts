@@ -1,7 +1,7 @@
 import { MemoryBroker } from '@tidemark/broker/testing';
 import { Fault } from '@tidemark/kernel';
 import { ManualTime } from '@tidemark/kernel/testing';
-import { MemoryOpStore, readAll } from '@tidemark/op-store/testing';
+import { MemoryOpStore, readAll, someOps } from '@tidemark/op-store/testing';
 import { encodeEvent, idempotencyKey } from '@tidemark/wire';
 import { DeadLetterService } from './dead-letters.ts';
 import { routerOf } from './testing/router.ts';
@@ -36,6 +36,21 @@ async function park(...bodies: { body: Uint8Array; key?: string }[]): Promise<vo
 
 const idsLeft = async () => (await letters.list(TENANT, 0n, 10)).map(({ id }) => id);
 const stored = async () => (await readAll(opStore, '0.events', 10)).map(({ op }) => op.opId);
+
+test.each([
+  ['stores nothing if its letter is erased meanwhile', true, []],
+  ['stores a letter that outlasts an erasure', false, [KEY]],
+])('ERA-1: a replay %s', async (_, isDropped, expected) => {
+  await park({ body: event('e1'), key: KEY });
+  await opStore.append('0.events', someOps(1));
+  jest.spyOn(opStore, 'append').mockImplementationOnce(async (...append) => {
+    if (isDropped) await letters.drop(TENANT, 1n);
+    await opStore.erase('0.events');
+    return opStore.append(...append);
+  });
+  const result = await letters.replay(TENANT, 1n).catch(({ code }) => code);
+  expect([result === 'not_found', await stored()]).toEqual([isDropped, expected]);
+});
 
 test('BRK-5: a replay stores the event under the op id that it always had, and the letter is gone', async () => {
   await park({ body: event('e1'), key: KEY });

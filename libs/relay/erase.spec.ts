@@ -28,7 +28,7 @@ async function openTable(failingStep?: string) {
   const erase = opStore.erase.bind(opStore);
   const options = {
     opStore: Object.assign(opStore, {
-      erase: (stream: string) => step(`erase ${stream}`).then(() => erase(stream)),
+      erase: (stream: string, head?: bigint) => step(`erase ${stream}`).then(() => erase(stream, head)),
       overwriteRemoved: (stream?: string): Promise<string | null> => step(`overwrite ${stream}`).then(() => null),
     }),
     layouts: new Layouts(opStore),
@@ -87,4 +87,21 @@ test('RLY-19: a relay that cannot notify ingest logs that the records are still 
     { caller: 'admin', stream: TABLE },
     expect.stringContaining('RELAY_INTAKE=on'),
   );
+});
+
+test('ERA-2: an erasure keeps the later ops of each stream that is erased as far as its head', async () => {
+  const { options } = await openTable();
+  await eraseStream(options, TABLE, {});
+  for (const stream of STREAMS) await options.opStore.append(stream, someOps(1));
+  expect(await eraseStream(options, TABLE, {}, { heads: [1n, 2n, 1n] })).toMatchObject({ erased: 1n });
+  expect(await Promise.all(STREAMS.map((stream) => options.opStore.floor(stream)))).toEqual([1n, 2n, 1n]);
+});
+
+test.each([
+  ['lacks the heads of the partitions', { heads: [1n] }, 'conflict'],
+  ['has lost its caller', { hasDisconnected: () => true }, 'deadline'],
+])('ERA-2: an erasure that %s does nothing', async (_, order, code) => {
+  const { options, steps } = await openTable();
+  await expect(eraseStream(options, TABLE, {}, order)).rejects.toMatchObject({ code, outcome: 'not-done' });
+  expect(steps).toEqual([]);
 });

@@ -6,6 +6,7 @@ import { MemoryViews, MemoryViewsStore } from '@tidemark/views/testing';
 import { encodePage } from '@tidemark/wire';
 import { folderOf } from '../read/segment.ts';
 import { wholeLog } from '../read/whole-log.ts';
+import { notedErasure } from '../retention/erasure.ts';
 import { FoldReporter, NamedReaders } from '../retention/readers.ts';
 import { Retention } from '../retention/retention.ts';
 import { HOUR, idsOf, type LifetimeCase, type Rig, rulesOf } from './rig.ts';
@@ -366,6 +367,26 @@ const raceCases: readonly LifetimeCase[] = [
         async check(stream) {
           expect([await rig.ids(stream), filesOf(rig, stream)]).toEqual([[], [saying('erased.json')]]);
           expect(await rig.push(1, 'op', stream)).toEqual([11n]);
+        },
+      }),
+  },
+  {
+    title: 'ERA-2: an erasure that stalls at any step until after its repetition keeps the later ops, files and note',
+    isQuick: true,
+    run: (rig) =>
+      rig.atEachStep({
+        work: (stream) => rig.log.erase(stream, 10n),
+        async between(stream) {
+          await wholeLog(rig.parts).erase(stream, 10n);
+          await rig.push(6, 'later', stream);
+          await rig.cut(stream, ARCHIVE);
+        },
+        async check(stream) {
+          expect(await rig.ids(stream)).toEqual(idsOf(6, 'later'));
+          expect(filesOf(rig, stream)).toEqual([saying('11-'), saying('erased.json')]);
+          expect(await notedErasure(rig.archive, folderOf(stream))).toMatchObject({ through: 10n });
+          const late = rig.log.append(stream, [{ ...anOp({ opId: 'op-1' }), seenFloor: 0n }]);
+          await expect(late).rejects.toMatchObject({ floor: 10n });
         },
       }),
   },
