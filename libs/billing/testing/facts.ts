@@ -73,6 +73,7 @@ export function factsOf(...months: readonly Month[]): InvoiceFacts {
     watermark: { revisions: { '(totals)': 1 }, build: null, ...month.watermark },
     erasedThrough: month.erasedThrough ?? '0',
     isBeingReplaced: month.isBeingReplaced ?? false,
+    hasRestatedRows: false,
   };
 }
 

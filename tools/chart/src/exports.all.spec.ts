@@ -45,10 +45,10 @@ helmTest('an export needs a bucket, and a token if the services authenticate', a
 });
 
 helmTest('an export has a deadline, and is not retried under --strict', async (helm) => {
-  const exports = { a: CALLS, b: { ...CALLS, deadlineSeconds: 1_000_000, args: ['--strict'] } };
+  const exports = { a: CALLS, b: { ...CALLS, deadlineSeconds: 1_000_000 } };
   const jobs = (await render(helm.file, { preset: 'dev', exports })).filter(({ kind }) => kind === 'CronJob');
   expect(jobs.map(({ spec }) => spec.jobTemplate.spec)).toMatchObject([
-    { activeDeadlineSeconds: 3600, backoffLimit: 2 },
+    { activeDeadlineSeconds: 3600, backoffLimit: 0 },
     { activeDeadlineSeconds: 1_000_000, backoffLimit: 0 },
   ]);
 });

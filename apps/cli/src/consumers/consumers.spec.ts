@@ -61,12 +61,14 @@ test('what was not done does not look like success', async () => {
   });
   expect(await consumers('remove s typo')).toMatchObject({ code: 5, asked: ['GET /v1/streams/s/consumers/typo'] });
   expect(await consumers('drop s crm 7')).toMatchObject({ code: 5, stdout: '0 dropped, 1 not\n' });
-  expect(await consumers('create s crm --from head --owner me', json(CRM))).toMatchObject({
+  expect(await consumers('create 0.s crm --from head --owner me', json(CRM))).toMatchObject({
     stdout: `crm already exists, and was not changed: cursor ${LARGE}, lag 0\n`,
-    asked: ['PUT /v1/streams/s/consumers/crm {"from":"head","owner":"me"}'],
+    asked: ['PUT /v1/streams/0.s/consumers/crm {"from":"head","owner":"me"}'],
   });
   const onEmptyStream = { status: 201, body: CRM.replaceAll(LARGE, '0') };
-  expect((await consumers('create a/b crm --from 0', onEmptyStream)).stdout).toContain('a/b has no ops yet');
+  expect((await consumers('create a/b crm --from 0', MISSING, MISSING, onEmptyStream)).stdout).toContain(
+    'a/b has no ops yet',
+  );
 });
 
 test.each(['show s', 'create s n', 'create s n --from x', 'move s n', 'move s n 1.5', 'retry s n', 'drop s n all'])(

@@ -176,7 +176,9 @@ describe('--dry-run', () => {
     [{ by: [], sum: ['fee'], where: { account: rawJSON('9007199254740993') } }, /json:1: .*"fee" is missing.*\(1 rec/],
     [{ by: [], median: ['n'] }, /^warning: the totals are not checked/],
   ])('reports what the total %j would overlook', async (total, stderr) => {
-    expect(await dryRun(total)).toMatchObject({ code: 0, stderr: like(stderr) });
+    // An import would refuse the records without a time.
+    const code = stderr.source.includes('is not a time') ? 1 : 0;
+    expect(await dryRun(total)).toMatchObject({ code, stderr: like(stderr) });
   });
 
   test('says nothing about a total that can read every record', async () => {

@@ -43,7 +43,7 @@ async function respond(request: IncomingMessage, table: typeof TABLE): Promise<o
 async function ingest(content: string, options = '', table = TABLE) {
   const server = createServer((request, response) => {
     response.setHeader('content-type', 'application/json');
-    if (request.url?.startsWith('/v1/intake')) return void response.writeHead(403).end('needs observe');
+    if (/^\/v1\/(intake|streams)/.test(request.url ?? '')) return void response.writeHead(403).end('needs observe');
     void respond(request, table).then((body) => response.end(JSON.stringify(body)));
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -73,7 +73,7 @@ test.each([
   ],
 ])('%j and %j have the same two ids', async (first, second, options) => {
   await ingest(first, '--allow-undated');
-  expect(await ingest(second, options)).toMatchObject({ code: 0, stdout: like(/duplicates +2/) });
+  expect(await ingest(second, `${options} --accept overlap`)).toMatchObject({ code: 0, stdout: like(/duplicates +2/) });
   expect(stored.size).toBe(2);
 });
 
@@ -83,7 +83,7 @@ test('rows above --from-line count as occurrences', async () => {
 });
 
 test('each file counts its own occurrences, and the command says so', async () => {
-  const printed = await ingest(TWICE, path.join(folder, 'export.csv'));
+  const printed = await ingest(TWICE, `${path.join(folder, 'export.csv')} --accept overlap`);
   expect(printed).toMatchObject({ code: 0, stderr: like(/^note: .*join the parts/) });
   expect(stored.size).toBe(2);
 });
@@ -102,12 +102,46 @@ test('--id whole-row fills another id field, unless the record has a field of th
 });
 
 test.each([
-  ['', /403: needs observe/],
-  ['--from-line 2', /once more without --from-line/],
-])('an import with %j that cannot look for restated rows says why, and stores its rows', async (options, why) => {
-  const printed = await ingest(TWICE, options);
-  expect(printed).toMatchObject({ code: 0, stderr: like(/^\S+ note: not checked for restated rows.*\n$/) });
-  expect([printed.stderr, stored.size]).toEqual([like(why), 2]);
+  ['', 1, /^all rows are stored, but were not checked .*403: needs observe.*\n.*always give --accept overlap\n$/],
+  ['--accept overlap', 0, /^$/],
+  ['--from-line 2', 0, /^\S+ note: not checked for restated rows.*once more without --from-line\n$/],
+])('an import with %j whose token cannot look for restated rows stores its rows', async (options, code, why) => {
+  expect(await ingest(TWICE, options)).toMatchObject({ code, stderr: like(why) });
+  expect(stored.size).toBe(2);
+});
+
+describe('a file with a sign of damage', () => {
+  const rows = [1, 2, 3, 4, 5].map((day) => `2026-04-0${day},${day},a\n`).join('');
+
+  test.each([
+    ['sums', `at,n,note\n${rows}2026-04-30,15,a\n`, 6],
+    ['width', `at,n,note\n${rows}2026-04-06,1,250,\n`, 6],
+    ['joined', 'at,note,n\n2026-04-01,"24 inch,3\n2026-04-02,ok,50\n2026-04-03,wide 27",4\n', 1],
+  ])('is refused for %s, also by a dry run, unless the job accepts that', async (finding, content, count) => {
+    const refused = { code: 1, stderr: like(`give --accept overlap,${finding}\n`) };
+    for (const options of ['', '--dry-run', '--strict'])
+      expect(await ingest(content, `--accept overlap ${options}`)).toMatchObject(refused);
+    expect(stored.size).toBe(0);
+    expect(await ingest(content, `--accept overlap,${finding} --strict`)).toMatchObject({ code: 0, stderr: '' });
+    expect(stored.size).toBe(count);
+  });
+
+  test('is not let in by a misspelt name', async () => {
+    expect(await ingest(TWICE, '--accept sum')).toMatchObject({ code: 2, stderr: like(/the findings are .*sums/) });
+  });
+});
+
+test('a dry run fails for a row without a time, as its import would', async () => {
+  expect(await ingest(`${TWICE},2\n`, '--dry-run')).toMatchObject({
+    code: 1,
+    stderr: like(/would refuse this record/),
+  });
+});
+
+test('--strict lets a job accept a warning by its name', async () => {
+  const numbered = ',at,n\n7,2026-04-01,1.50\n';
+  expect(await ingest(numbered, '--strict')).toMatchObject({ code: 1, stderr: like(/give --accept index if/) });
+  expect(await ingest(numbered, '--strict --accept index,overlap')).toMatchObject({ code: 0, stderr: '' });
 });
 
 test('a table of whole rows refuses other ids, with which its rows would count twice', async () => {

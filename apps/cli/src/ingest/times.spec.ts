@@ -65,7 +65,7 @@ test.each([
   [['45746'], /write times like 2026-03-17/],
 ])('a file with the times %j is stored only with --allow-undated', async (times, why) => {
   expect(await ingest(csvOf(times))).toMatchObject({ code: 1, stderr: like(why), stored: [] });
-  expect(await ingest(csvOf(times), '--dry-run')).toMatchObject({ code: 0, stderr: like(why), stored: [] });
+  expect(await ingest(csvOf(times), '--dry-run')).toMatchObject({ code: 1, stderr: like(why), stored: [] });
   expect((await ingest(csvOf(times), '--allow-undated')).stored).toHaveLength(times.length);
 });
 
@@ -86,7 +86,7 @@ test.each([
 ])('among readable times, a record with %j is stored only with --allow-undated', async (time, why) => {
   const content = csvOf([time, '2025-03-30']);
   expect(await ingest(content)).toMatchObject({ code: 1, stderr: like(why), stored: ['{"id":"1","at":"2025-03-30"}'] });
-  expect(await ingest(content, '--dry-run')).toMatchObject({ code: 0, stderr: like(/:2: .*would refuse this record/) });
+  expect(await ingest(content, '--dry-run')).toMatchObject({ code: 1, stderr: like(/:2: .*would refuse this record/) });
   expect(await ingest(content, '--allow-undated')).toMatchObject({ code: 0, stored: { length: 2 } });
 });
 
@@ -159,7 +159,7 @@ describe('without an option', () => {
     'dates with one reading are stored as with --dates, with the id %s',
     async (id_field) => {
       const content = csvOf(['3 Jun 2026', '"June 3, 2026"', '2026/06/04', '2026-04-01 9:15:00', '2026-06-05']);
-      const { code, stored } = await ingest(content, '', { id_field });
+      const { code, stored } = await ingest(content, '--accept overlap', { id_field });
       const times = ['2026-06-03', '2026-06-03', '2026-06-04', '2026-04-01T09:15:00', '2026-06-05'];
       expect([code, stored.map((record) => JSON.parse(record).at)]).toEqual([0, times]);
       expect((await ingest(content, '--dates dmy', { id_field })).stored).toEqual(stored);

@@ -12,15 +12,6 @@ import { type GeneratedExport, generateExport, SUM_CUSTOMER } from '../testing/g
 import { type Printed, printedBy } from '../testing/printed.ts';
 
 const FILES = 300;
-/** A warning excuses a wrong result only if it is about the damage of that file. */
-const WARNINGS = {
-  'bare delimiter': /warning: this row has \d+ cells/,
-  'missing cell': /warning: this row has \d+ cells/,
-  cut: /warning: this row has \d+ cells/,
-  'open quote': /warning: a (quote is not closed|cell in quotes spans)/,
-  sorted: /warning: the rows above line \d+ are skipped/,
-  'older part': /warning: the rows above line \d+ are skipped/,
-};
 
 const folder = mkdtempSync(path.join(os.tmpdir(), 'tidemark-whole-files-'));
 const file = path.join(folder, 'usage.csv');
@@ -88,12 +79,13 @@ async function proposeAndImport({ id, time }: GeneratedExport['traits'], options
     stderr.mockRestore();
   }
   const args = Object.entries(options).map(([name, value]) => `--${name}=${value}`);
-  return printedBy(['ingest', file, '--ingest', server.url, ...args]);
+  return printedBy(['ingest', file, '--ingest', server.url, '--accept=overlap', ...args]);
 }
 
 function judge({ traits, records, isLastCellCut }: GeneratedExport, { code, stderr }: Printed) {
   const { damage, delimiter, id, time } = traits;
-  const claimsDamage = WARNINGS['bare delimiter'].test(stderr) || (id !== null && WARNINGS.sorted.test(stderr));
+  const claimsDamage =
+    /this row has \d+ cells, but line/.test(stderr) || (id !== null && /are skipped as titles/.test(stderr));
   if (damage === null && claimsDamage) return 'needless warning';
   if (code !== 0) return 'fails';
   const unexpected = Array.from(stored, (record) => readUsage(record, time));
@@ -105,7 +97,7 @@ function judge({ traits, records, isLastCellCut }: GeneratedExport, { code, stde
     else unexpected.splice(at, 1);
   }
   if (missing.length === 0 && unexpected.length === 0) return 'exact';
-  if (damage !== null && WARNINGS[damage].test(stderr)) return 'warns';
+  if (damage === 'open quote' && /warning: a quote is not closed/.test(stderr)) return 'warns';
 
   // Each limit excuses only the rows that it concerns, and none excuses a lost row.
   const misread = unexpected.filter((usage) => !usage?.startsWith(SUM_CUSTOMER));

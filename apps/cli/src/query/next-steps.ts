@@ -1,5 +1,6 @@
 // The command with which a user begins to deal with each cause of a failed invoice or strict query.
 import type { Warning } from '@tidemark/billing';
+import { REPLACE_MARKER, RESTATED_MARKER } from '@tidemark/kernel/texts';
 import { rejectsTable } from '@tidemark/tables';
 import { type QueryParameters, streamName } from '@tidemark/wire';
 import type { Call } from '../kit/command.ts';
@@ -32,7 +33,11 @@ export function describeNextStep(warning: Warning, origin: Origin): string {
   const { tenant = '0', table = stream } = topicOf(stream) ?? {};
   const list = formatEventsCommand(warning, origin);
   if (list !== null) return `list them with: ${list}`;
-  switch (warning.cause) {
+  switch (warning.cause ?? warning.marker) {
+    case REPLACE_MARKER:
+      return `see since when with: ${shellCommand(['consumers', 'show', stream, REPLACE_MARKER], ofRelay)}`;
+    case RESTATED_MARKER:
+      return `compare the total with your exports: ${formatQueryCommand(call, { window: 'month' })}`;
     case 'rejects':
       return `to bill them, review and import the output of: ${formatRejectsCommand(origin)}`;
     case 'deleted-rejects':

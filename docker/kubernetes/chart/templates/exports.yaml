@@ -38,8 +38,8 @@ spec:
   jobTemplate:
     spec:
       activeDeadlineSeconds: {{ .deadlineSeconds | default 3600 | int }}
-      {{- /* A retry would find no new null, and so hide the failure of --strict. */}}
-      backoffLimit: {{ ternary 0 2 (has "--strict" $args) }}
+      {{- /* A retry would find no new null, and so hide the failure of the run that wrote one. */}}
+      backoffLimit: 0
       template:
         metadata:
           labels: {{- mustMergeOverwrite (fromYaml $selector) ($values.pod.labels | default dict) | toYaml | nindent 12 }}

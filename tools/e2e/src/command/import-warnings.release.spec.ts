@@ -55,30 +55,24 @@ test('--replace warns until a total has days', async () => {
   expect(await importWarnings(`discounted.csv ${replace}`)).toEqual([]);
 });
 
-test('a row of sums gets one warning, whose advice leads to the right invoice', async () => {
-  const rows = daysOf('04', [1, 2, 3, 4, 5]);
-  site.write('summed.csv', `${rows}2026-04-01,acme,$15.00\n`);
-  const args = 'summed.csv --table summed';
-  const warnings = [like(/^summed.csv:7: warning: .*sum of the rows above.*remove it.*--replace/)];
+test.each([
+  ['summed', daysOf('04', [1, 2, 3, 4, 5]), '2026-04-01,acme,$15.00\n', '', /:7: .*sum of the rows above/, '5,15'],
+  [
+    'shifted',
+    csvOf('2026-04-01,acme,980,').replace('cost', 'cost,note'),
+    '2026-04-02,acme,1,250,\n',
+    '2026-04-02,acme,"1,250",\n',
+    /:3: .*5 cells, but line 2 has 4/,
+    '2,2230',
+  ],
+])('a damaged file stays out of the table %s until it is corrected', async (table, rows, wrong, right, why, billed) => {
+  const line = `ingest ${table}.csv --table ${table} --decimal point`;
+  site.write(`${table}.csv`, rows + wrong);
   for (const options of [' --dry-run', '', ' --replace --yes'])
-    expect(await importWarnings(args + options)).toEqual(warnings);
-  expect(await importWarnings(`${args} --replace`, 2)).toEqual(warnings);
-  site.write('summed.csv', rows);
-  expect(await importWarnings(`${args} --replace --yes`)).toEqual([like(/from 6 to 5/)]);
-  expect(await site.bill('summed')).toEqual(['2026-04-01/2026-05-01,false,acme,5,15']);
-});
-
-test('shifted cells get one warning, whose advice leads to the right invoice', async () => {
-  const withCost = (cost: string) => `date,customer,cost,note\n2026-04-01,acme,980,\n2026-04-02,acme,${cost},\n`;
-  site.write('shifted.csv', withCost('1,250'));
-  const args = 'shifted.csv --table shifted --decimal point';
-  const warnings = [like(/^shifted.csv:3: warning: .*5 cells, but line 2 has 4.*quote.*--replace.*then void/)];
-  for (const options of [' --dry-run', '', ' --replace --yes'])
-    expect(await importWarnings(args + options)).toEqual(warnings);
-  expect(await importWarnings(`${args} --replace`, 2)).toEqual(warnings);
-  site.write('shifted.csv', withCost('"1,250"'));
-  expect(await importWarnings(`${args} --replace --yes`)).toEqual([]);
-  expect(await site.bill('shifted')).toEqual(['2026-04-01/2026-05-01,false,acme,2,2230']);
+    expect(await site.command(line + options)).toMatchObject({ code: 1, stderr: like(why) });
+  site.write(`${table}.csv`, rows + right);
+  expect(await site.command(line)).toMatchObject({ code: 0, stdout: like(/duplicates +0/) });
+  expect(await site.bill(table)).toEqual([`2026-04-01/2026-05-01,false,acme,${billed}`]);
 });
 
 test('--replace does not say that its records cannot be corrected', async () => {

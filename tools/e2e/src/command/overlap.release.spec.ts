@@ -1,4 +1,4 @@
-// Variations of the warning that a plain import gives for restated rows. restated.all.spec.ts has the usual case.
+// Variations of the check of a plain import for restated rows. The advice spec has the usual case.
 import { buildServices } from '../testing/service-process.ts';
 import { LARGE } from './disturbed-replace.ts';
 import { COSTS, csvOf, daysOf, VendorSite } from './vendor-site.ts';
@@ -13,7 +13,11 @@ const LATER_EXPORTS: [table: string, content: string, stderr: RegExp][] = [
     FIRST.replace(',4', ',10'),
     /1 earlier row that this file lacks, first for "acme" in the day of 2026-04-03/,
   ],
-  ['discounted', daysOf('04', [9, 9, 9]), /4 earlier rows that this file lacks.*--replace.*its own table\n$/],
+  [
+    'discounted',
+    daysOf('04', [9, 9, 9]),
+    /4 earlier rows that this file lacks.*its own table\n.*--accept overlap.*--replace/,
+  ],
   ['withdrawn', FIRST.replace('2026-04-02,acme,3\n', ''), /1 earlier row .*2026-04-02/],
   ['taxed', FIRST.replace(',1', ',1.5'), /1 earlier row .*2026-04-01/],
   ['longer', `${FIRST}2026-04-03,acme,5\n2026-04-04,acme,6\n`, /^$/],
@@ -36,16 +40,27 @@ beforeAll(async () => {
 afterAll(() => site.remove());
 
 describe('a plain import', () => {
-  test.each(LATER_EXPORTS)('warns only if stored rows are not repeated: %s', async (table, content, stderr) => {
+  test.each(LATER_EXPORTS)('fails only if stored rows are not repeated: %s', async (table, content, stderr) => {
     site.write('later.csv', content);
     expect(await site.command(`ingest first.csv --table ${table}`)).toMatchObject({ code: 0, stderr: '' });
-    expect(await site.command(`ingest later.csv --table ${table}`)).toMatchObject({ code: 0, stderr: like(stderr) });
+    const code = stderr.test('') ? 0 : 1;
+    expect(await site.command(`ingest later.csv --table ${table}`)).toMatchObject({ code, stderr: like(stderr) });
   });
 
   test('compares the whole span of an unsorted file, but not with its own earlier batches', async () => {
     await site.succeed('ingest first.csv --table large');
     const { stderr } = await site.command('ingest large.csv --table large');
-    expect(stderr).toMatch(/^large.csv: warning: .* 3 earlier rows that this file lacks.*\n$/);
+    expect(stderr).toMatch(/^large.csv: warning: .* 3 earlier rows that this file lacks.*\nall rows are stored.*\n$/);
+  });
+
+  test('stores the files after the one that fails it, and its marker outlasts a later import', async () => {
+    site.write('part-1.csv', csvOf('2026-04-02,acme,1', '2026-04-02,acme,5'));
+    site.write('part-2.csv', csvOf('2026-04-02,acme,5', '2026-04-02,acme,2'));
+    const imported = await site.command('ingest part-1.csv part-2.csv may.csv --table costs');
+    expect(imported).toMatchObject({ code: 1, stdout: like(/accepted +4/) });
+    await site.succeed('ingest may.csv --table costs');
+    await expect(site.bill('costs')).rejects.toThrow(/^restated-rows /m);
+    expect((await site.command('status')).stdout).toContain('may have restated rows');
   });
 
   test('does not warn when --dates completes it', async () => {
