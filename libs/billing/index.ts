@@ -25,7 +25,7 @@ export {
   periodOptions,
 } from './period.ts';
 export { guessPayerField } from './payer.ts';
-export { identifyReject } from './rejects.ts';
+export { classifyReject, identifyReject } from './rejects.ts';
 export { countOf, type UsageResult, type Warning, warningsIn } from './result.ts';
 export { describeSums, findColumns, parseFigures } from './rows.ts';
 export { completeQuery, findPosition } from './sequence.ts';

@@ -18,6 +18,7 @@ export interface Search {
 export interface UnstoredWarning extends QueryWarning {
   /** Identifies each of the things that it counts, so that a later search can skip them. */
   readonly ids?: readonly string[];
+  readonly hasNoRecords?: boolean;
 }
 
 /** Ingest stamps an event before it queues it, and its clock may be behind. */

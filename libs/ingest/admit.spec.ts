@@ -25,6 +25,7 @@ test('ING-9: without settings there is tenant 0 with one open table events, whos
       idField: { text: 'event_id', path: ['event_id'] },
       entity: null,
       requireId: false,
+      reportsMissingIds: false,
       dedupe: true,
       retentionMs: 0,
       ordered: false,

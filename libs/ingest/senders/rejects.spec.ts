@@ -210,10 +210,14 @@ describe('a body that is refused as a whole', () => {
     ['UTF-16', 'json', Buffer.from('\uFEFF[{"writeKey":"the-token"}]', 'utf16le')],
     ['gzip without its header', 'json', gzipSync('[{"writeKey":"the-token"}]')],
     ['a whole envelope for another format', 'json', '{"writeKey":"the-token","batch":[]}'],
-  ])('SND-5: %s is not kept, because it may have a write key', async (_, format, body) => {
+  ])('SND-5: %s leaves one reject a day, without the body and its write key', async (_, format, body) => {
     serve(format);
-    expect((await send(body)).status).toBe(400);
-    expect(await world.queued()).toEqual([]);
+    for (const ms of [0, 0, DAY_MS]) {
+      await world.time.advance(ms);
+      expect((await send(body)).status).toBe(400);
+    }
+    expect(await rejects()).toMatchObject([{ text: '' }, { text: '' }]);
+    expect(JSON.stringify(await world.queued())).not.toContain('the-token');
   });
 
   test('nothing is kept of an empty body, on /v1/ingest, or in a table without totals', async () => {

@@ -25,6 +25,9 @@ export const OF_WHOLE_TOTAL: readonly string[] = ['mistyped'];
 export const isEventSelector = (text: string): boolean =>
   /^(all|undated|mistyped|(ungrouped|missing|unreadable|mistyped)\..+)$/s.test(text);
 
+/** Whether the warning counts rejects whose records can be printed and imported. */
+export const isRecoverable = ({ cause, hasNoRecords }: Warning): boolean => cause === 'rejects' && !hasNoRecords;
+
 /** Returns a few words, a colon, and the command that lists what the warning counts, or repairs it. */
 export function describeNextStep(warning: Warning, origin: Origin): string {
   const { call, stream, draft } = origin;
@@ -33,13 +36,13 @@ export function describeNextStep(warning: Warning, origin: Origin): string {
   const { tenant = '0', table = stream } = topicOf(stream) ?? {};
   const list = formatEventsCommand(warning, origin);
   if (list !== null) return `list them with: ${list}`;
+  if (isRecoverable(warning)) return `to bill them, review and import the output of: ${formatRejectsCommand(origin)}`;
   switch (warning.cause ?? warning.marker) {
     case REPLACE_MARKER:
       return `see since when with: ${shellCommand(['consumers', 'show', stream, REPLACE_MARKER], ofRelay)}`;
     case RESTATED_MARKER:
       return `compare the total with your exports: ${formatQueryCommand(call, { window: 'month' })}`;
     case 'rejects':
-      return `to bill them, review and import the output of: ${formatRejectsCommand(origin)}`;
     case 'deleted-rejects':
       return `review them with: ${shellCommand(['documents', streamName(tenant, rejectsTable(table))], ofFold)}`;
     case 'dead-letters':

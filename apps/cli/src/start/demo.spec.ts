@@ -6,7 +6,7 @@ import { giveTotal } from './demo.ts';
 
 test.each([
   ['the sample requires ids', true, []],
-  ['a file accepts records without an id', false, [{ what: expect.stringContaining('ids are optional') }]],
+  ['a file says that ids are optional', false, []],
 ])('the table for %s', async (_, isSample, notes) => {
   const env = { TIDEMARK_DATA: mkdtempSync(path.join(os.tmpdir(), 'tidemark-data-')) };
   const tables = giveTotal(env, isSample)!;

@@ -1,10 +1,17 @@
+import { once } from 'node:events';
+import { request as httpRequest } from 'node:http';
 import { gzipSync } from 'node:zlib';
 import { fixedTables } from '@tidemark/ingest';
-import { senderTable } from '@tidemark/ingest/testing';
+import { githubHeaders, senderTable } from '@tidemark/ingest/testing';
 import { INGEST_BODY_BYTES_MAX } from '@tidemark/kernel';
+import { until } from '@tidemark/kernel/testing';
 import { startIngest } from '../testing/ingest.ts';
 
-const TABLES = fixedTables({ '0': [senderTable('calls', 'json'), senderTable('product', 'segment')] });
+const BILLED = [senderTable('billed', 'json'), senderTable('signed', 'github')].map((table) => ({
+  ...table,
+  rejects: 'kept' as const,
+}));
+const TABLES = fixedTables({ '0': [senderTable('calls', 'json'), senderTable('product', 'segment'), ...BILLED] });
 const TOO_LARGE = ' '.repeat(INGEST_BODY_BYTES_MAX + 1);
 
 let ingest: Awaited<ReturnType<typeof startIngest>>;
@@ -51,4 +58,37 @@ test('accepted requests, unknown tables and refusals of /v1/ingest are not logge
   expect(await post('/v1/ingest?table=calls', '[', { 'content-encoding': 'deflate' })).toBe(415);
   expect(await post('/v1/ingest?table=calls', '[')).toBe(400);
   expect(ingest.warnings).toEqual([]);
+});
+
+describe('SND-1: a table with totals', () => {
+  const DEFLATE = { 'content-encoding': 'deflate' };
+
+  test.each([
+    ['broken gzip', '[]', { 'content-encoding': 'gzip' }, 400],
+    ['too many bytes', TOO_LARGE, {}, 413],
+    ['another content type', '[]', { 'content-type': 'text/plain' }, 415],
+    ['an unknown encoding', '[]', DEFLATE, 415],
+  ])('keeps one reject of the requests with %s', async (_, body, headers, status) => {
+    for (const attempt of [1, 2])
+      expect([attempt, await post('/v1/in/0/billed', body, headers)]).toEqual([attempt, status]);
+    expect(await ingest.stored()).toBe(1n);
+  });
+
+  test.each([
+    ['without a body', 'billed', '', DEFLATE],
+    ['from the page of another site', 'billed', '[]', { ...DEFLATE, origin: 'https://other.example' }],
+    ['whose signature is not proven', 'signed', '{}', { ...githubHeaders('a', '{}'), ...DEFLATE }],
+  ])('keeps none of a request %s', async (_, table, body, headers) => {
+    expect([await post(`/v1/in/0/${table}`, body, headers), await ingest.stored()]).toEqual([415, 0n]);
+  });
+
+  test('keeps none of a request whose connection breaks, because its sender retries', async () => {
+    const keep = jest.spyOn(ingest.service, 'keepRefusal');
+    const headers = { 'content-type': 'application/json', 'content-length': 100, expect: '100-continue' };
+    const request = httpRequest(`${ingest.url}/v1/in/0/billed`, { method: 'POST', headers }).on('error', () => {});
+    await once(request, 'continue');
+    request.write('[', () => request.destroy());
+    await until(() => ingest.warnings.length > 0);
+    expect(keep).not.toHaveBeenCalled();
+  });
 });

@@ -13,7 +13,9 @@ test('EXP-2: values keep every digit, and one that does not fit is a null that b
     '{"data":{"price":1e20}}',
   ];
   await at.post('typed', records);
-  const { stdout, stderr } = await at.ok('export typed typed --columns /data/lat:double --rows 3 --json');
+  const { stdout, stderr } = await at.ok(
+    'export typed typed --columns /data/lat:double --rows 3 --json --accept n,time,data_price,data_lat',
+  );
   const unfit = { n: 1, time: 1, data_price: 2, data_lat: 1 };
   expect(JSON.parse(stdout)).toEqual({
     stream: '0.typed',

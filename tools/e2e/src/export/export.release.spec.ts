@@ -26,7 +26,9 @@ test('EXP-2: a decimal is rounded to 18 places, half to even, and an integer nev
     'costs',
     cases.map(([cost]) => `{"cost":${cost},"n":${cost}}`),
   );
-  const { stdout, stderr } = await at.ok('export costs costs --columns cost:decimal,n:integer --rows 4 --json');
+  const { stdout, stderr } = await at.ok(
+    'export costs costs --columns cost:decimal,n:integer --rows 4 --json --accept cost,n',
+  );
   expect(await at.read('costs/0.costs', 'cost, n')).toEqual(cases.map(([, rounded]) => [rounded, null]));
   expect(JSON.parse(stdout)).toMatchObject({ rounded: { cost: 10 }, unfit: { cost: 1, n: 11 } });
   expect(stderr).toContain('rounded to 18 decimals in cost (10)');

@@ -11,34 +11,32 @@ beforeEach(() => {
 });
 afterEach(() => application.remove());
 
-/** Posts a whole body in each coding to a new ingest, and resolves to the warnings that it has logged by its end. */
-async function warningsAfter(node: string, codings: readonly string[]): Promise<string[]> {
+/** Posts a whole body in this coding to a new ingest, and then asks for its readiness. */
+async function post(node: string, coding: string) {
   const env = { TIDEMARK_DATA: path.join(application.folder, 'data'), INGEST_ADDR: '127.0.0.1:0' };
   const ingest = new ServiceProcess('ingest', env, [], root, node);
   try {
     const { url } = await ingest.listening();
-    for (const coding of codings) {
-      const compress = coding === 'gzip' ? gzipSync : zstdCompressSync;
-      const body = Uint8Array.from(compress(JSON.stringify({ event_id: crypto.randomUUID() })));
-      const headers = { 'content-type': 'application/json', 'content-encoding': coding };
-      const response = await fetch(`${url}/v1/ingest?table=events`, { method: 'POST', headers, body });
-      expect(await response.json()).toEqual({ ok: true });
-    }
-    await ingest.stop();
-    return ingest.warnings();
+    const compress = coding === 'gzip' ? gzipSync : zstdCompressSync;
+    const body = Uint8Array.from(compress(JSON.stringify({ event_id: crypto.randomUUID() })));
+    const headers = { 'content-type': 'application/json', 'content-encoding': coding };
+    const response = await fetch(`${url}/v1/ingest?table=events`, { method: 'POST', headers, body });
+    const readiness = await fetch(`${url}/readyz`);
+    return { status: response.status, text: await response.text(), readiness: await readiness.text() };
   } finally {
     await ingest.destroy();
   }
 }
 
-test('ING-10: on a Node that misreads zstd, ingest warns once, and only if it gets such a body', async () => {
+const STORED = { status: 200, text: '{"ok":true}', readiness: expect.not.stringContaining('zstd') };
+
+test('ING-10: on a Node that misreads zstd, ingest refuses such a body with a 503, and only then warns', async () => {
   const node = path.join(await onDemand('node-old-zstd'), 'node-old-zstd/bin/node');
-  const warning = expect.stringMatching(/"node":"24\.18\.1".*truncated zstd body.*Node 24 from 24\.22 on/);
-  expect(await warningsAfter(node, ['gzip'])).toEqual([]);
-  expect(await warningsAfter(node, ['zstd', 'zstd'])).toEqual([warning]);
-  expect(await warningsAfter(node, ['ZSTD'])).toEqual([warning]);
+  const why = expect.stringMatching(/Node 24\.18\.1 can take a truncated.*Node 24 from 24\.22 on/);
+  expect(await post(node, 'gzip')).toEqual(STORED);
+  expect(await post(node, 'ZSTD')).toEqual({ status: 503, text: why, readiness: why });
 }, 300_000);
 
-test('ING-10: on the Node of the checkout, a zstd body causes no warning', async () => {
-  expect(await warningsAfter(process.execPath, ['zstd'])).toEqual([]);
+test('ING-10: on the Node of the checkout, a zstd body is stored', async () => {
+  expect(await post(process.execPath, 'zstd')).toEqual(STORED);
 }, 120_000);
