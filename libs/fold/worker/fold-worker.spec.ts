@@ -551,3 +551,23 @@ describe('the feed of a fold worker', () => {
     expect(time.breaths).toBeGreaterThan(3);
   });
 });
+
+it('gives requests a turn between the steps in which it deletes old rows', async () => {
+  const rig = new Rig();
+  await rig.append(A, ...events(1));
+  await rig.announce(A);
+  await settle(rig.worker());
+  await rig.views.startBuild(A, REVISIONS);
+  const seen: string[] = [];
+  let stepsLeft = 3;
+  rig.views.dropEpochs = async () => {
+    seen.push('step');
+    rig.time.advance(100);
+    return --stepsLeft;
+  };
+  const sleeper = { sleep: async (ms: number) => void (ms === 0 && seen.push('turn')) };
+  const worker = rig.worker({ sleeper });
+  worker.sweepNow();
+  for (let tick = 0; tick < 50 && stepsLeft > 0; tick++) await worker.tick();
+  expect(seen.join(' ')).toContain('step turn step turn step');
+});

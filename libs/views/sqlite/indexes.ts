@@ -9,18 +9,19 @@ import { type Scalar, compareScalars } from '../scalars.ts';
 export const UNSURE = `x''`;
 
 /**
- * Creates the wanted indexes and removes all others, also those of earlier releases, which make theirs again when they
- * start. The indexes use only functions of SQLite, so earlier releases keep them up to date too.
+ * Returns the statements that create the wanted indexes and remove all others, also those of earlier releases, which
+ * make theirs again when they start. The indexes use only functions of SQLite, so those keep them up to date too.
  */
-export function setIndexes(handle: Handle, indexes: readonly FieldIndex[]): void {
+export function indexChanges(handle: Handle, indexes: readonly FieldIndex[]): string[] {
   const wanted = byName(indexes);
   const known = handle.prepare<[], string>(INDEX_NAMES).pluck().all();
-  for (const name of known) if (!wanted.has(name)) handle.exec(`DROP INDEX IF EXISTS ${name}`);
+  const statements = known.filter((name) => !wanted.has(name)).map((name) => `DROP INDEX IF EXISTS ${name}`);
   for (const [name, index] of wanted) {
     if (known.includes(name)) continue;
     const columns = `stream, epoch, ${keyOf(index)}, id`;
-    handle.exec(`CREATE INDEX IF NOT EXISTS ${name} ON cells (${columns}) WHERE ${cellsOf(index)}`);
+    statements.push(`CREATE INDEX IF NOT EXISTS ${name} ON cells (${columns}) WHERE ${cellsOf(index)}`);
   }
+  return statements;
 }
 
 export const INDEX_NAMES = `SELECT name FROM sqlite_schema WHERE name GLOB '${INDEX_PREFIX}*' OR name GLOB 'cells_by_*'`;
