@@ -11,6 +11,7 @@ import { runFoldSeeds } from './fold/fold-seeds.ts';
 import { runFold } from './fold/run-fold.ts';
 import { INGEST_CASES, type IngestCase, runIngest } from './ingest/run.ts';
 import { runIngestSeeds } from './ingest/seeds.ts';
+import { INTAKE_CASES, type IntakeCase, runIntake, runIntakeSeeds } from './intake/run.ts';
 import { LIFETIME_CASES, type LifetimeCase } from './lifetime/plan.ts';
 import { runLifetime } from './lifetime/run.ts';
 import { runLifetimeSeeds } from './lifetime/seeds.ts';
@@ -25,7 +26,7 @@ const broken = new Set<string>([plainAt49.name, ...counterexamples.map(({ wrong 
 const column = (cases: readonly { readonly name: string; readonly about: string }[]) =>
   cases.map(({ name, about }) => `  ${name.padEnd(22)} ${about}${broken.has(name) ? ' (breaks)' : ''}`).join('\n');
 
-const help = `Runs the relay's DynamoDB store, with its cuts and restores, on a simulated DynamoDB that promises what AWS documents and no more, ingest on stores that lose calls and answers, fold workers on a simulated DynamoDB Streams, and webhooks, consumers and relays in a split that are killed and paused.
+const help = `Runs the relay's DynamoDB store, with its cuts and restores, on a simulated DynamoDB that promises what AWS documents and no more, ingest on stores that lose calls and answers, fold workers on a simulated DynamoDB Streams, and webhooks, consumers and relays in a split or a takeover that are killed and paused.
 
 usage: npm run sim -- [--seeds N | --minutes N] [--seed S] [--case NAME]... [--schedules N] [--trace LINES]
                       [--path CHOICES]
@@ -45,6 +46,7 @@ ${column(INGEST_CASES)}
 ${column(FOLD_CASES)}
 ${column(CONSUMER_CASES)}
 ${column(PARTITION_CASES)}
+${column(INTAKE_CASES)}
 
 Small cases, every schedule:
 ${column(small)}
@@ -97,6 +99,7 @@ async function main(): Promise<void> {
     fold: FOLD_CASES.filter(isAsked),
     consumers: CONSUMER_CASES.filter(isAsked),
     partitions: PARTITION_CASES.filter(isAsked),
+    intake: INTAKE_CASES.filter(isAsked),
   };
   if (Object.values(chosen).every((cases) => cases.length === 0)) {
     say(`no case is named ${values.case?.join(', ')}\n\n${help}`);
@@ -129,11 +132,8 @@ async function main(): Promise<void> {
 
 function asked(names: readonly string[] | undefined) {
   if (names === undefined) return ({ name }: { readonly name: string }) => !broken.has(name);
-  const exact = new Set(
-    [...small, ...random, ...LIFETIME_CASES, ...INGEST_CASES, ...FOLD_CASES, ...CONSUMER_CASES, ...PARTITION_CASES].map(
-      ({ name }) => name,
-    ),
-  );
+  const worlds = [LIFETIME_CASES, INGEST_CASES, FOLD_CASES, CONSUMER_CASES, PARTITION_CASES, INTAKE_CASES];
+  const exact = new Set([...small, ...random, ...worlds.flat()].map(({ name }) => name));
   return ({ name }: { readonly name: string }) =>
     names.some((one) => (exact.has(one) ? name === one : name.startsWith(one)));
 }
@@ -165,6 +165,7 @@ function simulationsOf(chosen: Chosen): Simulation[] {
     ...each(chosen.fold, (one, seeds) => runFoldSeeds(one, seeds, { twice: true })),
     ...each(chosen.consumers, runConsumerSeeds),
     ...each(chosen.partitions, runPartitionSeeds),
+    ...each(chosen.intake, runIntakeSeeds),
   ];
 }
 
@@ -207,10 +208,11 @@ interface Chosen {
   readonly fold: readonly FoldCase[];
   readonly consumers: readonly ConsumerCase[];
   readonly partitions: readonly PartitionCase[];
+  readonly intake: readonly IntakeCase[];
 }
 
 async function showSeed(
-  { random: cases, lifetime, ingest, fold, consumers, partitions }: Chosen,
+  { random: cases, lifetime, ingest, fold, consumers, partitions, intake }: Chosen,
   seed: number,
   traceLines: number,
 ): Promise<void> {
@@ -221,6 +223,7 @@ async function showSeed(
   };
   for (const one of fold) show(one.name, await runFold(one, seed, { traceLines }));
   for (const one of partitions) show(one.name, await runPartitions(one, seed, { traceLines }));
+  for (const one of intake) show(one.name, await runIntake(one, seed, { traceLines }));
   for (const one of consumers) show(one.name, await runConsumers(one, seed, { traceLines }));
   for (const one of ingest) {
     const run = await runIngest(one, seed, { keep: traceLines });
