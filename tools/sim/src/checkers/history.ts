@@ -34,6 +34,7 @@ interface StreamHistory {
   readonly answers: Map<string, bigint>;
   readonly refused: Set<string>;
   counter: bigint;
+  erasedThrough: bigint;
   /** The highest cursor that any reader was given, and who that was. */
   shown: bigint;
   shownTo: string;
@@ -176,7 +177,7 @@ export class History {
 
   #commitOp({ stream, seq, item }: Write): void {
     const history = this.#of(stream);
-    if (item === null) return this.#wrong(`an op was removed: ${seq}`);
+    if (item === null) return seq <= history.erasedThrough ? undefined : this.#wrong(`an op was removed: ${seq}`);
     const text = itemOpText(item);
     if (history.ops.has(seq)) this.#wrong(`RLY-13: the op at ${seq} was overwritten`);
     if (this.#promises.complete && seq <= history.shown)
@@ -195,6 +196,7 @@ export class History {
     if (this.#promises.counterGrows && counter < history.counter)
       this.#wrong(`RLY-13: the counter moved back from ${history.counter} to ${counter}`);
     history.counter = counter;
+    history.erasedThrough = BigInt(item?.['erased_through']?.N ?? '0');
   }
 
   #commitClaim({ item }: Write, ops: readonly Write[]): void {
@@ -216,6 +218,7 @@ export class History {
         answers: new Map(),
         refused: new Set(),
         counter: 0n,
+        erasedThrough: 0n,
         shown: 0n,
         shownTo: '',
         committed: [],

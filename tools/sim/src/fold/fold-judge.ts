@@ -11,13 +11,21 @@ import { POISON_KIND } from './sim-views.ts';
 /** What is known to be true of one stream, from the table itself. */
 interface TrueStream {
   readonly ops: Map<bigint, Op>;
+  /** With the erased ops, whose removes hold until the views are erased too. */
+  readonly everStored: Map<bigint, Op>;
   /** When each seq was first missing below an op or the counter. */
   readonly missingSinceMs: Map<bigint, number>;
   /** The seqs whose op came after the grace period, and that no shown mark has reported as folded yet. */
   readonly overdue: Set<bigint>;
   counter: bigint;
+  /** The log is erased through this seq, and `ops` has only later ones. */
+  floor: bigint;
+  /** A worker has reported that the views are erased through this seq. */
+  erased: bigint;
   /** The shown epoch, the seqs that were found in its rows, and the mark at that check. */
   epoch: number;
+  /** The epoch has only ops above this seq. */
+  start: bigint;
   version: number;
   revision: number;
   totalsRevision: number;
@@ -35,12 +43,15 @@ export interface JudgeOptions {
   readonly reducerOf: (revision: number) => Reducer;
   /** With 0, no seq may be passed by time. */
   readonly legacyGraceMs: number;
+  /** Whether the newest revision of the table voids rides. */
+  readonly voids: boolean;
 }
 
 /**
  * Compares what is shown with the truth at every step (FLD-1, FLD-2, FLD-5, FLD-6, FLD-7): an op at or below a mark, or
  * in a range ahead of it, has its effect in the rows of the shown epoch, or is parked; a missing seq that a mark passed
- * stays missing, unless it was skipped after its grace; no mark and no revision goes back.
+ * stays missing, unless it was skipped after its grace; no mark and no revision goes back. Once an erasure is reported
+ * as done, only epochs that begin after it are shown (ERA-1).
  */
 export class FoldJudge {
   readonly violations: string[] = [];
@@ -57,7 +68,7 @@ export class FoldJudge {
       for (const { stream, seq, item } of writes) {
         if (item === null || seq < 0n) continue;
         if (seq > 0n) this.#commit(stream, seq, itemOp(item));
-        else this.#count(stream, BigInt(item['next_seq']?.N ?? '0'));
+        else this.#count(stream, BigInt(item['next_seq']?.N ?? '0'), BigInt(item['erased_through']?.N ?? '0'));
       }
     });
   }
@@ -102,6 +113,11 @@ export class FoldJudge {
     return through > 0n && totalsRevision < 0;
   }
 
+  /** A worker has reported that the erasure of the views is done. */
+  erased(stream: string, through: bigint): void {
+    this.#of(stream).erased = through;
+  }
+
   /** Looks at the shown mark of a stream, if it is another one than before. */
   async look(stream: string): Promise<void> {
     const truth = this.#of(stream);
@@ -110,7 +126,11 @@ export class FoldJudge {
       if (truth.through > 0n) this.wrong(`FLD-5: the mark of ${stream} is gone`);
       return;
     }
-    await this.#judgeTotals(stream, truth, mark);
+    const start = erasedThroughOf(mark);
+    if (start < truth.erased) this.wrong(`ERA-1: epoch ${mark.epoch} of ${stream} is from before an erasure`);
+    if (start > 0n) await this.#judgeRows(stream, start);
+    // Until its erasure is done, an epoch may have any of the erased ops.
+    if (start >= truth.floor) await this.#judgeTotals(stream, truth, mark);
     if (mark.epoch === truth.epoch && mark.version === truth.version) return;
     await this.#judge(stream, truth, mark);
   }
@@ -131,8 +151,13 @@ export class FoldJudge {
     }
   }
 
-  #count(stream: string, counter: bigint): void {
+  #count(stream: string, counter: bigint, floor: bigint): void {
     const truth = this.#of(stream);
+    if (floor > truth.floor) {
+      for (const seq of truth.ops.keys()) if (seq <= floor) truth.ops.delete(seq);
+      truth.floor = floor;
+      truth.exactRevision = null;
+    }
     truth.counter = counter;
     this.#missThrough(truth, counter);
   }
@@ -149,6 +174,7 @@ export class FoldJudge {
     if (how === 'proved') this.wrong(`FLD-1: ${stream}/${seq} is stored below a mark that took it for burned`);
     if (this.#isGraceOver(truth, seq)) truth.overdue.add(seq);
     truth.ops.set(seq, op);
+    truth.everStored.set(seq, op);
     truth.exactRevision = null;
     truth.missingSinceMs.delete(seq);
     this.#missThrough(truth, seq - 1n);
@@ -163,20 +189,34 @@ export class FoldJudge {
     const look = new Look(stream, mark, this.#options);
     for (const { from, to } of ranges)
       for (let seq = from; seq <= to; seq++)
-        if (!truth.verified.has(seq)) await this.#judgeSeq(stream, truth, seq, look);
+        if (seq > truth.floor && !truth.verified.has(seq)) await this.#judgeSeq(stream, truth, seq, look);
     for (const seq of truth.overdue) if (seq <= foldedThrough && !isSkipped(mark, seq)) truth.overdue.delete(seq);
     truth.through = foldedThrough;
     truth.version = mark.version;
     const [revision, totalsRevision] = [mark.revisions.reducers.get('sim') ?? -1, totalsRevisionOf(mark)];
-    if (revision < truth.revision || totalsRevision < truth.totalsRevision)
+    const start = erasedThroughOf(mark);
+    // An erasure must succeed on a worker of any revision.
+    if (start === truth.start && (revision < truth.revision || totalsRevision < truth.totalsRevision))
       this.wrong(`FLD-7: epoch ${mark.epoch} of ${stream} has a lower revision than the one before it`);
-    Object.assign(truth, { revision, totalsRevision });
+    Object.assign(truth, { start, revision, totalsRevision });
+  }
+
+  async #judgeRows(stream: string, start: bigint): Promise<void> {
+    for (const kind of ['doc', 'per_customer']) {
+      const { documents } = await this.#options.views.documents(stream, kind, null, 1000);
+      for (const { id, fields } of documents) {
+        const members = [...fields.values()].flatMap((field) => [...field.members.values()]);
+        if (members.some(({ version }) => version.seq <= start))
+          this.wrong(`ERA-1: ${kind} ${id} of ${stream} has a row of an erased op`);
+      }
+    }
   }
 
   /** Totals are written before their mark, so they are looked at after every write. */
   async #judgeTotals(stream: string, truth: TrueStream, mark: StoredMark): Promise<void> {
     const revision = totalsRevisionOf(mark);
-    const problem = revision < 0 ? null : await problemOfTotals(this.#options.views, stream, mark, truth.ops);
+    const { views, voids } = this.#options;
+    const problem = revision < 0 ? null : await problemOfTotals(views, stream, mark, truth.ops, voids);
     truth.exactRevision = problem === null ? revision : null;
     if (problem !== null && !admitsLateOps(mark, truth.ops))
       this.wrong(`TOT-1: ${stream}, epoch ${mark.epoch}: ${problem}`);
@@ -186,7 +226,7 @@ export class FoldJudge {
     const op = truth.ops.get(seq);
     const where = `${stream}/${seq}, epoch ${look.mark.epoch}, mark ${look.mark.watermark.foldedThrough}`;
     if (op === undefined) return this.#judgeMissing(where, truth, seq, look.mark);
-    const problem = await look.problemOf({ seq, op }, truth.ops);
+    const problem = await look.problemOf({ seq, op }, truth.everStored);
     if (problem === null) truth.verified.add(seq);
     // An overdue op can arrive between a worker's last read and its save of the skip. `finish` demands it all the same.
     else if (!(truth.overdue.has(seq) && isSkipped(look.mark, seq))) this.wrong(`FLD-1: ${where}: ${problem}`);
@@ -215,10 +255,14 @@ export class FoldJudge {
     if (known !== undefined) return known;
     const truth: TrueStream = {
       ops: new Map(),
+      everStored: new Map(),
       missingSinceMs: new Map(),
       overdue: new Set(),
       counter: 0n,
+      floor: 0n,
+      erased: 0n,
       epoch: 0,
+      start: 0n,
       version: 0,
       revision: -1,
       totalsRevision: -1,
@@ -295,6 +339,8 @@ function beats(change: ViewChange & { effect: 'register' }, stored: { lamport: b
   if (site !== stored.site) return site > stored.site === isHigher;
   return seq < stored.seq;
 }
+
+const erasedThroughOf = ({ notes }: StoredMark): bigint => notes?.erasedThrough ?? 0n;
 
 const isSkipped = ({ watermark }: StoredMark, seq: bigint): boolean =>
   watermark.skipped.some(({ from, to }) => from <= seq && seq <= to);

@@ -1,4 +1,5 @@
 import type { Scheduler } from '../scheduler/scheduler.ts';
+import { Eraser } from './eraser.ts';
 import type { FoldHost } from './fold-host.ts';
 import type { FoldPlan } from './fold-plan.ts';
 import type { FoldWorld } from './fold-world.ts';
@@ -11,6 +12,7 @@ const HEARINGS_MAX = 60;
 /** What happens to the workers and to the shards, at any moment, until it is told to stop. */
 export class FoldMishaps {
   readonly anomalies: WorkerAnomalies;
+  readonly eraser: Eraser;
   readonly #fold: FoldWorld;
   readonly #scheduler: Scheduler;
   #stopped = false;
@@ -20,6 +22,7 @@ export class FoldMishaps {
     this.#fold = fold;
     this.#scheduler = fold.world.scheduler;
     this.anomalies = anomalies;
+    this.eraser = new Eraser(fold);
     this.#begin(fold.plan);
   }
 
@@ -34,12 +37,13 @@ export class FoldMishaps {
     this.#begin(this.#fold.plan);
   }
 
-  #begin({ crashMs, standStillMs, restartMs, reshapeMs, rebuildMs, streams }: FoldPlan): void {
+  #begin({ crashMs, standStillMs, restartMs, reshapeMs, rebuildMs, eraseMs, streams }: FoldPlan): void {
     this.#again(crashMs, 'a worker is to die', () => this.#crash(this.#anyHost()));
     this.#again(standStillMs, 'a worker stands still', () => this.#standStill(this.#anyHost()));
     this.#again(restartMs, 'a worker is stopped', () => this.#restart(this.#anyHost()));
     this.#again(reshapeMs, 'a shard changes', () => this.#reshape());
     this.#again(rebuildMs, 'an operator rebuilds', () => this.#rebuild(this.#anyHost(), streams));
+    this.#again(eraseMs, 'an operator erases', () => this.#erase(streams));
   }
 
   stop(): void {
@@ -107,6 +111,12 @@ export class FoldMishaps {
       () => this.anomalies.rebuild++,
       () => {},
     );
+  }
+
+  #erase(streams: readonly string[]): void {
+    const stream = streams[this.#scheduler.choices.pick(streams.length)] as string;
+    if (!this.eraser.done || this.#fold.judge.head(stream) === 0n) return;
+    void this.eraser.erase(stream).then(() => this.anomalies.erasure++);
   }
 
   #later(host: FoldHost): void {

@@ -1,4 +1,5 @@
 import type { FeedBatch } from '@tidemark/feed';
+import type { FoldRules } from '@tidemark/tables';
 import type { Revisions, StoredMark, Views, WatermarkState } from '@tidemark/views';
 import { rewriting } from '../mutants/rewriting.ts';
 import type { SimProcess } from '../scheduler/sim-process.ts';
@@ -10,6 +11,8 @@ import type { FoldMutant } from './fold-world.ts';
 export interface CaughtMutant extends FoldMutant {
   readonly caughtIn: string;
   readonly caught: RegExp;
+  /** Where the search begins, if the first seeds miss it. */
+  readonly firstSeed?: number;
 }
 
 type SaveMark = Views['saveMark'];
@@ -140,5 +143,26 @@ function blindToSeqs(parts: WorkerParts): WorkerParts {
 }
 
 export const TOTALS_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
+  'ignores the void list': {
+    caughtIn: 'fold-erased',
+    caught: /TOT-1: .* per_customer c0 is/,
+    meddle: (parts) => {
+      const { tables } = parts;
+      const rulesOf = (stream: string): FoldRules => ({ ...(tables!.rulesOf(stream) as FoldRules), void: undefined });
+      return { ...parts, tables: tables && { ...tables, rulesOf } };
+    },
+  },
+  'lets the rows of an erased epoch reach the shown one': {
+    caughtIn: 'fold-erased',
+    caught: /ERA-1: .* has a row of an erased op/,
+    firstSeed: 28,
+    wrapViews: (views) => {
+      const apply: Views['apply'] = async (stream, epoch, ...rest) => {
+        const shown = await views.mark(stream);
+        return views.apply(stream, shown?.notes?.erasedThrough ? Math.max(epoch, shown.epoch) : epoch, ...rest);
+      };
+      return proxied(views, { apply });
+    },
+  },
   'seq of a total unchecked': { meddle: blindToSeqs, caughtIn: 'fold-totals', caught: /TOT-1/ },
 };

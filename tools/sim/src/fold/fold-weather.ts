@@ -9,10 +9,12 @@ export interface ViewsWeather {
   readonly lostAnswer: number;
   /** An apply does a part of its work, and fails. */
   readonly partial: number;
+  /** A call times out, and arrives after the leases of its worker have lapsed. */
+  readonly late: number;
 }
 
-export const calmViews: ViewsWeather = { callMs: [1, 3], refused: 0, lostAnswer: 0, partial: 0 };
-export const stormyViews: ViewsWeather = { callMs: [1, 60], refused: 0.03, lostAnswer: 0.03, partial: 0.05 };
+export const calmViews: ViewsWeather = { callMs: [1, 3], refused: 0, lostAnswer: 0, partial: 0, late: 0 };
+export const stormyViews: ViewsWeather = { callMs: [1, 60], refused: 0.03, lostAnswer: 0.03, partial: 0.05, late: 0 };
 
 /** The weather of the whole world. */
 export interface FoldWeather {
@@ -35,6 +37,7 @@ export interface WorkerAnomalies {
   outage: number;
   upgrade: number;
   rebuild: number;
+  erasure: number;
   /** A writer of the ADD era stored an op below a mark, after its grace. */
   late: number;
   /** A seq was taken and never used. */
@@ -50,6 +53,7 @@ export const noWorkerAnomalies = (): WorkerAnomalies => ({
   outage: 0,
   upgrade: 0,
   rebuild: 0,
+  erasure: 0,
   late: 0,
   burned: 0,
   poison: 0,

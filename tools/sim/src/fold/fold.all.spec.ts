@@ -11,12 +11,13 @@ const SEEDS: Readonly<Record<string, readonly number[]>> = {
   'fold-add-era': [8, 12, 375],
   'fold-outage': [13, 15, 41, 69],
   'fold-upgrade': [1, 2, 5, 7, 23, 991],
+  'fold-erased': [1, 2, 3],
 };
 
 const caseOf = (name: string) => FOLD_CASES.find((one) => one.name === name) as FoldCase;
 
 test(
-  'FLD-1, FLD-2, FLD-3, FLD-4, FLD-5, FLD-6, FLD-7, FLD-9: a fixed set of storms ends in the full fold, no mark ever lied, and the workers were not spared',
+  'ERA-1, TOT-5, FLD-1, FLD-2, FLD-3, FLD-4, FLD-5, FLD-6, FLD-7, FLD-9: a fixed set of storms ends in the full fold, no mark ever lied, and the workers were not spared',
   async () => {
     const counts = noFoldCounts();
     for (const [name, seeds] of Object.entries(SEEDS)) {

@@ -1,4 +1,4 @@
-import type { FoldRules, FoldTables, TotalRule } from '@tidemark/tables';
+import type { FoldRules, FoldTables, TotalRule, VoidRule } from '@tidemark/tables';
 import type { StoredMark, Views } from '@tidemark/views';
 import { type Op, memberField } from '@tidemark/wire';
 import type { Choices } from '../scheduler/choices.ts';
@@ -6,6 +6,8 @@ import { anOp } from '../some-op.ts';
 
 const TABLE = 'rides';
 const CUSTOMERS = 7;
+const VOIDED = 'c0';
+const VOID: VoidRule = { where: `{"customer":"${VOIDED}"}`, arrivedFrom: null, arrivedTo: '2027-01-01T00:00:00.000Z' };
 
 /** An event whose fare has two digits after the point. */
 export function randomRide(choices: Choices, opId: string): Op {
@@ -22,10 +24,16 @@ const total = (name: string, by: readonly string[]): TotalRule => ({
   max: [],
 });
 
-/** The table of every stream. The newest revision has one more total than the one before. */
-export function simTables(streams: readonly string[], revision: number): FoldTables {
+/** The table of every stream. The newest revision has one more total than the one before, and may void some rides. */
+export function simTables(streams: readonly string[], revision: number, voids: boolean): FoldTables {
   const totals = [total('per_customer', ['customer']), ...(revision > 0 ? [total('of_all', [])] : [])];
-  const rules: FoldRules = { table: TABLE, revision, indexed: [], totals };
+  const rules: FoldRules = {
+    table: TABLE,
+    revision,
+    indexed: [],
+    totals,
+    ...(voids && revision > 0 && { void: [VOID] }),
+  };
   return {
     rulesOf: () => rules,
     all: () => new Map(streams.map((stream) => [stream, rules])),
@@ -53,8 +61,10 @@ export async function problemOfTotals(
   stream: string,
   mark: StoredMark,
   ops: ReadonlyMap<bigint, Op>,
+  voids: boolean,
 ): Promise<string | null> {
-  const rides = [...ops].flatMap(([seq, op]) => (op.domain === 'event' ? [rideOf(seq, op)] : []));
+  const all = [...ops].flatMap(([seq, op]) => (op.domain === 'event' ? [rideOf(seq, op)] : []));
+  const rides = voids && totalsRevisionOf(mark) > 0 ? all.filter(({ customer }) => customer !== VOIDED) : all;
   const totals = [
     {
       kind: 'per_customer',

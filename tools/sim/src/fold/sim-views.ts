@@ -12,6 +12,9 @@ export function poisoned(views: Views): Views {
   return { ...views, apply: partly(views, () => null) as unknown as Views['apply'] };
 }
 
+/** It ends before a run does, which stays calm for a while. */
+const LATE_MS = [1000, 5000] as const;
+
 type Call = (...args: never[]) => Promise<unknown>;
 
 /**
@@ -46,11 +49,15 @@ function sent(
   label: string,
   process: SimProcess,
   scheduler: Scheduler,
-  { callMs, refused, lostAnswer }: ViewsWeather,
+  { callMs, refused, lostAnswer, late }: ViewsWeather,
 ): Promise<unknown> {
   if (!process.alive) return new Promise(() => {});
   return new Promise((resolve, reject) => {
     const answer = (settle: () => void) => void process.wake(scheduler.between(callMs), `${label} is answered`, settle);
+    if (scheduler.chance(late)) {
+      scheduler.wake(scheduler.between(LATE_MS), `${label} arrives late`, () => void work().catch(() => {}));
+      return answer(() => reject(new Fault('unknown_outcome', 'the call timed out')));
+    }
     scheduler.wake(scheduler.between(callMs), `${label} arrives`, () => {
       if (scheduler.chance(refused)) return answer(() => reject(new Fault('unavailable', 'the views are busy')));
       void work().then(

@@ -31,9 +31,9 @@ test(
 
 test.each(Object.entries(TOTALS_MUTANTS))(
   'TOT-2: the judge catches this mutant: %s',
-  async (_name, { caughtIn, caught, ...mutant }) => {
+  async (_name, { caughtIn, caught, firstSeed = 1, ...mutant }) => {
     let said = '';
-    for (let seed = 1; !caught.test(said) && seed <= MUTANT_SEEDS_MAX; seed++) {
+    for (let seed = firstSeed; !caught.test(said) && seed <= MUTANT_SEEDS_MAX; seed++) {
       const { failures } = await runFoldSeeds(caseOf(caughtIn), [seed], { mutant });
       said = failures.map(({ what }) => what).join('\n');
     }
