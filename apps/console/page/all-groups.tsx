@@ -1,59 +1,79 @@
+import { sorted } from './columns.ts';
 import { decimalText } from './decimal.ts';
-import { type Row, amountOf, keysOf, measuresOf } from './groups.ts';
-import { here, route } from './state.ts';
-import { count, visible } from './text.ts';
-import { type Part, Rows, type Search, useRanking } from './totals.tsx';
-import { Card, type Column, Link, PageLink, Table } from './widgets.tsx';
+import { filtered, readSort, SortHeader } from './filters.tsx';
+import { type Row, amountOf, keysOf, measuresOf, valueOf } from './groups.ts';
+import { firstRow, Pager } from './pager.tsx';
+import { count } from './text.ts';
+import { GroupName } from './total-charts.tsx';
+import { type Part, useQuery } from './totals.tsx';
+import { Card, Loaded, Text } from './widgets.tsx';
 
 const PAGE_ROWS = 20;
 
-/** Lists all groups by rank. The pages are cut from one response, so turning a page needs no query. */
-export function AllGroups(props: Part & Search) {
-  const { total, measure, q } = props;
-  const { found, by = '', isPartial, rows } = useRanking(props);
-  const lastPage = Math.max(1, Math.ceil(rows.length / PAGE_ROWS));
-  const page = Math.min(Math.max(1, Number.parseInt(route().query.get('page') ?? '') || 1), lastPage);
-  const skipped = (page - 1) * PAGE_ROWS;
-  const shown = rows.slice(skipped, skipped + PAGE_ROWS);
-
-  const linkOf = (row: Row) => {
-    const [key = null] = keysOf(row);
-    return key === null ? '(missing)' : <Link to={here({ field: by, q: key, page: null })} text={key} />;
-  };
-  const columns: Column<Row>[] = [
-    ['Rank', (row) => count(skipped + shown.indexOf(row) + 1), 'short'],
-    [visible(by), linkOf],
-    ...measuresOf(total.rule).map(amountColumn),
-  ];
-  const turn = (to: number, text: string) => <PageLink to={{ page: `${to}` }} text={text} />;
+/** Lists all groups. The pages are cut from one response, so turning a page or sorting needs no query. */
+export function AllGroups(props: Part & { linkOf: (key: string) => string }) {
+  const { total, asked: parameters, measure, linkOf } = props;
+  const by = parameters.by ?? '';
+  const found = useQuery(total, { ...parameters, window: undefined, order: `-${measure}` });
+  const ranked = (found.value?.rows ?? []).map((row, at) => ({ row, rank: at + 1 }));
+  const measures = measuresOf(total.rule);
+  const sort = readSort(`-${measure}`);
+  const cellOf = (row: Row) => (sort.column === 'group' ? keysOf(row)[0] : valueOf(row, sort.column));
+  const isRanked = sort.column === measure && sort.sign === -1;
+  const items = isRanked ? ranked : sorted(ranked, ({ row }) => cellOf(row), sort.sign);
+  const skipped = firstRow(items.length);
   return (
     <Card
-      title={`${isPartial ? `${by} contains "${q}"` : `All: ${by}`}, by ${measure}`}
-      aside={<PageLink to={{ page: null }} text="Show charts" />}
+      title={`All: ${by}, ranked by ${measure}`}
+      aside={
+        <a class="button" href={filtered({ list: null, sort: null })}>
+          Show charts
+        </a>
+      }
     >
-      <Rows of={found}>
+      <Loaded of={found}>
         {() => (
-          <>
-            <Table rows={shown} columns={columns} empty="Nothing matches." />
-            <footer>
-              <span role="status">
-                {shown.length > 0 &&
-                  `${count(skipped + 1)} to ${count(skipped + shown.length)} of ${count(rows.length)}`}
-              </span>
-              {page > 1 && [turn(1, 'First page'), turn(page - 1, 'Previous page')]}
-              {page < lastPage && [turn(page + 1, 'Next page'), turn(lastPage, 'Last page')]}
-            </footer>
-          </>
+          <div class="grid" tabIndex={0} role="group" aria-label="Groups">
+            <table>
+              <thead>
+                <tr>
+                  <SortHeader column="group" sort={sort} kind={undefined}>
+                    <Text of={by} max={40} />
+                  </SortHeader>
+                  {measures.map((name) => (
+                    <SortHeader column={name} sort={sort} kind="number">
+                      <Text of={name} max={40} />
+                    </SortHeader>
+                  ))}
+                  <th scope="col" class="number">
+                    Rank
+                  </th>
+                </tr>
+              </thead>
+              <tbody>
+                {items.slice(skipped, skipped + PAGE_ROWS).map(({ row, rank }) => (
+                  <tr>
+                    <td>
+                      <GroupName of={keysOf(row)[0]} linkOf={linkOf} />
+                    </td>
+                    {measures.map((name) => (
+                      <td class="number">{amountText(row, name)}</td>
+                    ))}
+                    <td class="number">{count(rank)}</td>
+                  </tr>
+                ))}
+              </tbody>
+            </table>
+          </div>
         )}
-      </Rows>
+      </Loaded>
+      {found.value?.rows.length === 0 && <p class="empty">No such event has been counted.</p>}
+      <Pager part={found.value && { items, next: null }} size={PAGE_ROWS} />
     </Card>
   );
 }
 
-function amountColumn(measure: string): Column<Row> {
-  const cell = (row: Row) => {
-    const amount = amountOf(row, measure);
-    return amount ? decimalText(amount) : '–';
-  };
-  return [visible(measure), cell, 'number'];
+function amountText(row: Row, measure: string): string {
+  const amount = amountOf(row, measure);
+  return amount ? decimalText(amount) : '–';
 }

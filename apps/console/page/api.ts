@@ -41,6 +41,14 @@ export const get = <Body>(service: Service, place: string, query: Query = {}) =>
 export const call = async <Body>(method: string, service: Service, place: string): Promise<Read<Body>> =>
   (await exchange<Body>(method, service, place)).body;
 
+/** The services that cannot be reached now, with the reason. The window gets the event `outage` for each. */
+export const outages = new Map<Service, Refusal>();
+
+const PROBE = '/v1/caller';
+const PROBE_EVERY_MS = 2000;
+
+const isOutage = ({ status }: Refusal): boolean => status === 0 || status === 502;
+
 /**
  * Calls a public route of a service once. Every integer of the response is a bigint, and `warning` is its
  * Tidemark-Warning.
@@ -50,7 +58,38 @@ export async function exchange<Body>(
   service: Service,
   place: string,
   sent: { readonly tenant?: string; readonly body?: string } = {},
-): Promise<{ body: Read<Body>; warning: string | null }> {
+): Promise<Exchanged<Body>> {
+  // Reads of a service that hangs would take all six connections of the browser, and hold up those of the others.
+  if (method === 'GET' && place !== PROBE && outages.has(service)) throw outages.get(service)!;
+  return send<Body>(method, service, place, sent).catch((refusal: Refusal) => {
+    if (isOutage(refusal) && !outages.has(service)) void watchOutage(service, refusal);
+    throw refusal;
+  });
+}
+
+type Exchanged<Body> = { body: Read<Body>; warning: string | null };
+
+/** Probes the service until it responds, and then has the page load everything again. */
+async function watchOutage(service: Service, first: Refusal): Promise<void> {
+  for (let refusal: Refusal | null = first; refusal !== null && isOutage(refusal);) {
+    outages.set(service, refusal);
+    dispatchEvent(new Event('outage'));
+    await new Promise((wake) => setTimeout(wake, PROBE_EVERY_MS));
+    refusal = await send('GET', service, PROBE, {}).then(
+      () => null,
+      (error: Refusal) => error,
+    );
+  }
+  outages.delete(service);
+  dispatchEvent(new Event('refresh'));
+}
+
+async function send<Body>(
+  method: string,
+  service: Service,
+  place: string,
+  sent: { readonly tenant?: string; readonly body?: string },
+): Promise<Exchanged<Body>> {
   const token = sessionStorage.getItem(TOKEN_KEY);
   const headers = { 'tidemark-console': '1', ...(token && { authorization: `Bearer ${token}` }) };
   const lost = (): never => {
@@ -63,7 +102,7 @@ export async function exchange<Body>(
   const body = parseJson(text) as { error?: string; status?: string; checks?: object } | undefined;
   if (response.ok && (body !== undefined || response.status === 204))
     return { body: body as Read<Body>, warning: readWarningHeader(response.headers) };
-  if (response.status === 401 && place !== '/v1/caller') dispatchEvent(new Event('unauthenticated'));
+  if (response.status === 401 && place !== PROBE) dispatchEvent(new Event('unauthenticated'));
   const failed = Object.entries(body?.checks ?? {}).filter(([, result]) => result !== 'ok');
   const message =
     body?.error || failed.map((check) => check.join(': ')).join('; ') || body?.status || text.slice(0, 300);

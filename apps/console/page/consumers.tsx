@@ -1,12 +1,13 @@
 import { useContext } from 'preact/hooks';
 import { describeStatus } from '@tidemark/wire/checks';
 import type { ConsumerStatus, ParkedBatch } from '@tidemark/wire/responses';
-import { call, exchange, list, type Page, path, whole, type Read } from './api.ts';
+import { call, exchange, list, path, whole, type Read } from './api.ts';
 import { topicOf } from './names.ts';
+import { Pager } from './pager.tsx';
 import { ChangeButton } from './parked.tsx';
 import { type Change, paced, route, Session, useLoad, useRight } from './state.ts';
 import { count, counted } from './text.ts';
-import { Badge, Card, type Column, Heading, Link, Loaded, PageLink, Table, Text, Time } from './widgets.tsx';
+import { Badge, Card, type Column, Heading, Link, Loaded, Table, Text, Time } from './widgets.tsx';
 
 type Consumer = Read<ConsumerStatus>;
 
@@ -24,33 +25,24 @@ export function Consumers() {
     after ?? '',
     ({ items }) => paced(items.length),
   );
+  const parked = page.value?.items.flatMap((of) => of.parked.map((batch) => ({ ...batch, of }))) ?? [];
   return (
     <>
       <Heading title="Consumers">
         Named cursors of workers and webhooks. Lag counts the ops that are not done yet.
       </Heading>
-      <Loaded of={page}>{(loaded) => <Lists page={loaded} isFirst={after === null} />}</Loaded>
-    </>
-  );
-}
-
-function Lists({ page: { items, next }, isFirst }: { page: Page<Consumer>; isFirst: boolean }) {
-  const parked = items.flatMap((of) => of.parked.map((batch) => ({ ...batch, of })));
-  return (
-    <>
       <Card>
-        <Table
-          rows={items}
-          columns={COLUMNS}
-          keyOf={consumerUrl}
-          empty={next === null ? 'There are no consumers and no webhooks.' : 'Nothing so far.'}
-        />
-        {(!isFirst || next !== null) && (
-          <footer>
-            {!isFirst && <PageLink to={{ after: null }} text="First page" />}
-            {next !== null && <PageLink to={{ after: next }} text="Next page" />}
-          </footer>
-        )}
+        <Loaded of={page}>
+          {({ items, next }) => (
+            <Table
+              rows={items}
+              columns={COLUMNS}
+              keyOf={consumerUrl}
+              empty={next === null ? 'There are no consumers and no webhooks.' : 'Nothing so far.'}
+            />
+          )}
+        </Loaded>
+        <Pager part={page.value} />
       </Card>
       {parked.length > 0 && (
         <Card title="Parked batches">

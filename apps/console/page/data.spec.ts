@@ -1,6 +1,15 @@
 import { COLUMNS_MAX, columnsOf, pointerOf, recordOf, sorted, valueAt } from './columns.ts';
 import { ZERO, decimalOf, decimalText, shareOf, ticksOf } from './decimal.ts';
-import { type Row, amountOf, combineRows, csvOf, keysOf, monthRange, startOfLastTwoMonths } from './groups.ts';
+import {
+  type Row,
+  amountOf,
+  combineRows,
+  csvOf,
+  keysOf,
+  monthRange,
+  selectDrawn,
+  startOfLastTwoMonths,
+} from './groups.ts';
 import { isRejectText, streamOf, topicOf } from './names.ts';
 import { jsonText, parseJson } from './text.ts';
 
@@ -23,6 +32,18 @@ test.each([
   ['America/New_York', 1, '2025-11-01', '2025-12-01'],
 ])('just before the new year of UTC, the month in %s that is %i ago is %s to %s', (zone, monthsAgo, from, to) => {
   expect(monthRange(zone, Date.parse('2025-12-31T23:30:00Z'), monthsAgo)).toEqual({ from, to });
+});
+
+test.each([
+  [{}, ['2026-01-10', '2026-03-15']],
+  [{ from: '1970-01-01' }, ['1970-01-01', '2026-01-10', '2026-03-15']],
+  [{ from: '1970-01-01', to: '2100-01-01' }, ['1970-01-01', '2026-01-10', '2026-03-15', '2072-03-01']],
+])('a misdated event stretches a chart only where the range %j asks for it', (range, drawn) => {
+  const days = ['1970-01-01', '2026-01-10', '2026-03-15', '2072-03-01'].map((day) => ({
+    day,
+    startMs: Date.parse(day),
+  }));
+  expect(selectDrawn(days, 'day', range, Date.parse('2026-03-15')).map(({ day }) => day)).toEqual(drawn);
 });
 
 describe('the grid', () => {

@@ -2,12 +2,14 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { Kinds } from '@tidemark/wire/responses';
 import { type Found, type List, type Refusal, exchange, get, path, search } from './api.ts';
 import { type Member, columnsOf, pointerOf, recordOf, sorted, valueAt } from './columns.ts';
+import { readSort, Search, SortHeader } from './filters.tsx';
 import { type Document, documentsOf, stampOf, useDocuments } from './folded.ts';
 import { Json } from './json.tsx';
 import { topicOf } from './names.ts';
-import { here, route, useChanging, useLoad } from './state.ts';
+import { firstRow, Pager } from './pager.tsx';
+import { route, useChanging, useLoad } from './state.ts';
 import { count, counted, jsonText, membersOf, typeOf, visible } from './text.ts';
-import { Card, type Column, Go, Link, Loaded, PageLink, Table, Text, Warning } from './widgets.tsx';
+import { Card, type Column, Link, Loaded, Table, Text, Warning } from './widgets.tsx';
 
 const ROWS = 50;
 /** A list up to this size is read whole, so that it can be counted and sorted. */
@@ -55,31 +57,33 @@ export function Documents({ stream, chosen }: { stream: string; chosen: string |
 /** A text that begins with a brace is a filter, which the fold-worker applies. Any other is searched for here. */
 function Kind({ stream, kind }: { stream: string; kind: string }) {
   const { query } = route();
-  const [text, after] = [(query.get('q') ?? query.get('where') ?? '').trim(), query.get('after')];
+  const [text, after] = [(query.get('q') ?? '').trim(), query.get('after')];
   const isFilter = text.startsWith('{');
   const source = documentsOf(stream, kind, isFilter ? text : null);
   const wanted = isFilter ? '' : text.toLowerCase();
   const matches: Matches =
     wanted === '' ? null : ({ id, fields }) => `${id}\n${jsonText(fields)}`.toLowerCase().includes(wanted);
   const key = jsonText([text, after]);
-  const found = useDocuments(stream, () => search(source, after, matches, READ_AT_ONCE), key);
+  const load = async () => {
+    const searching = search(source, after, matches, READ_AT_ONCE);
+    if (matches === null) return searching;
+    // A search reads only so far, but the document with just this id comes first in a list of any length.
+    const [part, exact] = await Promise.all([searching, fetchIfExists(stream, kind, text)]);
+    const others = part.items.filter(({ id }) => id !== exact?.id);
+    return { ...part, items: exact && after === null ? [exact, ...others] : others };
+  };
+  const found = useDocuments(stream, load, key);
   const documentUrl = (id: string) => path`#/streams/${stream}/documents/${kind}/${id}`;
   return (
     <>
-      <Go
-        label='Search, or filter: {"paid":true}'
-        name="q"
-        verb="Find"
-        value={text}
-        to={(q) => here({ q, where: null, after: null, row: null })}
-      />
+      <Search label='Search, or filter: {"paid":true}' />
       <Card>
         <Loaded of={found}>
           {(value) => (
             <>
               <header>
                 <Count key={key} found={value} source={source} matches={matches} isNarrowed={text !== ''} />
-                {matches && <SameId stream={stream} kind={kind} id={text} to={documentUrl(text)} />}
+                {!isWhole(value) && <span class="muted">To sort, filter down to {count(READ_AT_ONCE)} or fewer.</span>}
               </header>
               <Warning of={value.warning} />
               {value.items.length > 0 ? (
@@ -87,20 +91,20 @@ function Kind({ stream, kind }: { stream: string; kind: string }) {
               ) : (
                 <Nothing found={value} isSearch={matches !== null} />
               )}
-              <Pages found={value} />
             </>
           )}
         </Loaded>
+        <Pager part={found.value} size={ROWS} />
       </Card>
     </>
   );
 }
 
-/** A search reads only so far, but a document with just that id is found in a list of any length. */
-function SameId({ stream, kind, id, to }: { stream: string; kind: string; id: string; to: string }) {
-  const { value } = useLoad(() => get('fold-worker', path`/v1/streams/${stream}/documents/${kind}/${id}`), id, null);
-  return value === undefined ? null : <a href={to}>Open the document with this id</a>;
-}
+const fetchIfExists = (stream: string, kind: string, id: string): Promise<Document | null> =>
+  get<Document>('fold-worker', path`/v1/streams/${stream}/documents/${kind}/${id}`).catch((refusal: Refusal) =>
+    // A text that is too long for an id gets a 400.
+    refusal.status === 404 || refusal.status === 400 ? null : Promise.reject(refusal),
+  );
 
 const isWhole = ({ next }: Found<Document>): boolean => next === null && !route().query.has('after');
 
@@ -161,47 +165,38 @@ function Nothing({ found: { warning, next, read }, isSearch }: { found: Found<Do
   );
 }
 
-function firstRow({ items }: Found<Document>): number {
-  const row = Number(route().query.get('row'));
-  return Number.isInteger(row) && row > 0 && row < items.length ? row : 0;
-}
-
 function Grid({ found, placeOf: documentUrl }: { found: Found<Document>; placeOf: (id: string) => string }) {
   const { members, omitted } = useMemo(() => columnsOf(found.items.map(({ fields }) => recordOf(fields))), [found]);
   const cellOf = ({ fields }: Document, member: Member) => valueAt(recordOf(fields), member);
   // To sort a part of the list would show a wrong first row.
-  const sort = isWhole(found) ? (route().query.get('sort') ?? '') : null;
-  const [by, sign] = sort?.startsWith('-') ? [sort.slice(1), -1 as const] : [sort, 1 as const];
-  const sortedBy = members.find((member) => pointerOf(member) === by);
-  const all = sortedBy ? sorted(found.items, (document) => cellOf(document, sortedBy), sign) : found.items;
-  const rows = all.slice(firstRow(found), firstRow(found) + ROWS);
+  const sort = isWhole(found) ? readSort() : null;
+  const sortedBy = members.find((member) => pointerOf(member) === sort?.column);
+  const ofSorted = (document: Document) => (sortedBy ? cellOf(document, sortedBy) : document.id);
+  const all = sort && (sortedBy || sort.column === 'id') ? sorted(found.items, ofSorted, sort.sign) : found.items;
+  const rows = all.slice(firstRow(all.length), firstRow(all.length) + ROWS);
   const columns = members.map((member) => {
     const types = rows.map((row) => typeOf(cellOf(row, member) ?? null));
     const isNumber = types.includes('number') && types.every((type) => type === 'number' || type === 'null');
     return { member, kind: isNumber ? 'number' : undefined };
   });
-  const heading = (member: Member) => {
-    const [pointer, name] = [pointerOf(member), <Text of={member.join('.') || '""'} max={40} />];
-    const to = here({ sort: member === sortedBy && sign === 1 ? `-${pointer}` : pointer, row: null });
-    return sort === null ? name : <a href={to}>{name}</a>;
-  };
+  const header = (column: string, name: string, kind?: string) =>
+    sort === null ? (
+      <th scope="col" class={kind} title={visible(column)}>
+        <Text of={name} max={40} />
+      </th>
+    ) : (
+      <SortHeader column={column} sort={sort} kind={kind}>
+        <Text of={name} max={40} />
+      </SortHeader>
+    );
   return (
     <>
       <div class="grid" tabIndex={0} role="group" aria-label="Documents">
         <table>
           <thead>
             <tr>
-              <th scope="col">Id</th>
-              {columns.map(({ member, kind }) => (
-                <th
-                  scope="col"
-                  class={kind}
-                  title={visible(pointerOf(member))}
-                  aria-sort={member !== sortedBy ? undefined : sign === 1 ? 'ascending' : 'descending'}
-                >
-                  {heading(member)}
-                </th>
-              ))}
+              {header('id', 'Id')}
+              {columns.map(({ member, kind }) => header(pointerOf(member), member.join('.') || '""', kind))}
             </tr>
           </thead>
           <tbody>
@@ -235,20 +230,6 @@ function Cell({ of }: { of: unknown }) {
     <span class={`json-${type}`}>
       <Text of={length > 0 && text.length > 40 ? size : text} max={CELL_CHARS} />
     </span>
-  );
-}
-
-function Pages({ found }: { found: Found<Document> }) {
-  const [row, { items, next }, isLater] = [firstRow(found), found, route().query.has('after')];
-  const end = Math.min(items.length, row + ROWS);
-  const following = end < items.length ? { row: end } : next !== null && { after: next, row: null };
-  if (!following && row === 0 && !isLater) return null;
-  return (
-    <footer>
-      <span>{end > 0 && (isLater ? counted(end - row, 'row') : `Rows ${count(row + 1)} to ${count(end)}`)}</span>
-      {(row > 0 || isLater) && <PageLink to={{ after: null, row: null }} text="First page" />}
-      {following && <PageLink to={following} text={end === 0 ? 'Search further' : 'Next page'} />}
-    </footer>
   );
 }
 

@@ -1,86 +1,126 @@
-import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { describeEscapedCells } from '@tidemark/wire/csv';
+import type { QueryParameters } from '@tidemark/wire/responses';
 import { AllGroups } from './all-groups.tsx';
 import type { Refusal } from './api.ts';
-import { PERIODS, type PeriodRule, csvOf, fieldsOf, measuresOf, monthRange, periodOf } from './groups.ts';
-import { here, route } from './state.ts';
+import { Choice, Filter, filtered } from './filters.tsx';
+import { PERIODS, type PeriodRule, csvOf, fieldsOf, keysOf, measuresOf, monthRange, periodOf } from './groups.ts';
+import { route, useLoad } from './state.ts';
+import { count, visible } from './text.ts';
 import { Bars, Headline, OverTime } from './total-charts.tsx';
-import { Choice, type NamedTotal, type Part, Rows, type Search, queryTotal, useQuery, useRanking } from './totals.tsx';
-import { Card, PageLink, Warning } from './widgets.tsx';
+import { type NamedTotal, type Part, Rows, queryTotal, useQuery } from './totals.tsx';
+import { Card, Link, Text, Warning } from './widgets.tsx';
 
 const WHOLE = 'whole range';
 const BARS_MAX = 10;
 const MONTHS = ['This month', 'Last month'];
 
-/** Queries one total. All its state is in the URL. */
+/** Queries one total. Every card and the download have the same parameters, which are those that the fields show. */
 export function Explorer({ total }: { total: NamedTotal }) {
   const [period, fields, measures] = [periodOf(total.rule), fieldsOf(total.rule), measuresOf(total.rule)];
   const windows = period ? [...Object.keys(PERIODS).slice(Object.keys(PERIODS).indexOf(period.every)), WHOLE] : [];
-  const state: Partial<Record<string, string>> = Object.fromEntries(route().query);
-  const { from, to, q, field = fields[0], by = fields[0], window = windows[0], measure = measures[0]! } = state;
-  const isListing = state.page !== undefined && by !== undefined;
+  const { query } = route();
+  const chosen = (name: string, of: readonly string[]) => of.find((option) => option === query.get(name)) ?? of[0];
+  const [window, by, measure] = [chosen('window', windows), chosen('by', fields), chosen('measure', measures)!];
+  const nameOf = (field: string) => (field === fields[0] ? 'q' : `q.${field}`);
+  const searches = fields.map((field) => [field, query.get(nameOf(field)) ?? ''] as const).filter(([, text]) => text);
   const parameters = {
-    from,
-    to,
+    from: (period && query.get('from')) || undefined,
+    to: (period && query.get('to')) || undefined,
     by,
     window: window === WHOLE ? undefined : window,
-    where: q && field ? JSON.stringify({ [field]: q }) : undefined,
+    where: searches.length > 0 ? JSON.stringify(Object.fromEntries(searches)) : undefined,
   };
-  // An input that was typed in ignores its default. After a link, it would show another range than the charts have.
-  const form = useRef<HTMLFormElement>(null);
-  useLayoutEffect(() => form.current?.reset(), [from, to, q]);
-  /** Another query has other rows, so their list begins again. */
-  const linkTo = (changes: Record<string, string>) => here({ ...changes, page: isListing ? '1' : null });
-  const choice = (label: string, name: string, of: readonly string[], chosen: string | undefined) =>
+  const part = { total, asked: parameters, measure };
+  const linkOf = (key: string) => filtered({ [nameOf(by!)]: key, list: null, sort: null });
+  const [card, hasPartialDate] = usePartialDate();
+
+  const choice = (label: string, name: string, of: readonly string[]) =>
     of.length > 1 && (
       <label>
         {label}
-        <Choice label={label} of={of} chosen={chosen} choose={(value) => (location.hash = linkTo({ [name]: value }))} />
+        <Choice
+          label={label}
+          of={of}
+          chosen={chosen(name, of)}
+          choose={(value) => (location.hash = filtered({ [name]: value }))}
+        />
       </label>
     );
   const input = (label: string, name: string, type: 'date' | 'search') => (
     <label>
-      {label}
-      <input form="filters" name={name} type={type as 'date'} defaultValue={state[name] ?? ''} autocomplete="off" />
+      <Text of={label} max={40} />
+      <Filter name={name} label={visible(label)} type={type} placeholder="all" />
     </label>
   );
   const month = (label: string, monthsAgo: number) => {
     const range = monthRange(period?.zone ?? 'UTC', Date.now(), monthsAgo);
+    const isCurrent = range.from === parameters.from && range.to === parameters.to;
     return (
-      <a class="button" href={linkTo(range)} aria-current={range.from === from && range.to === to}>
+      <a class="button" href={filtered(range)} aria-current={isCurrent}>
         {label}
       </a>
     );
   };
-  const apply = (event: SubmitEvent) => {
-    event.preventDefault();
-    location.hash = linkTo(Object.fromEntries(new FormData(event.target as HTMLFormElement)) as Record<string, string>);
-  };
+  const results =
+    query.has('list') && by !== undefined ? (
+      <AllGroups {...part} linkOf={linkOf} />
+    ) : (
+      <div class="pair totals">
+        {(parameters.window || (period && by)) && <Timeline {...part} />}
+        <TopTen {...part} linkOf={linkOf} />
+      </div>
+    );
   return (
     <>
-      <div class="card filters">
+      <div class="card filters" ref={card}>
         {period && [input('From', 'from', 'date'), input('To (excluded)', 'to', 'date')]}
         {period && <div class="months">{MONTHS.map(month)}</div>}
-        {choice('Search in', 'field', fields, field)}
-        {field && input('Search', 'q', 'search')}
-        <form id="filters" ref={form} onSubmit={apply}>
-          <button class="primary">Apply</button>
-        </form>
+        {fields.map((field) => input(field, nameOf(field), 'search'))}
         <hr />
-        {choice('Window', 'window', windows, window)}
-        {choice('Group by', 'by', fields, by)}
-        {choice('Measure', 'measure', measures, measure)}
-        <Download key={location.hash} total={total} asked={parameters} />
+        {choice('Window', 'window', windows)}
+        {choice('Group by', 'by', fields)}
+        {choice('Measure', 'measure', measures)}
+        <Download total={total} asked={parameters} isOff={hasPartialDate} />
       </div>
-      {isListing ? (
-        <AllGroups total={total} asked={parameters} measure={measure} field={field} q={field && q} />
-      ) : (
-        <div class="pair totals">
-          {(parameters.window || (period && by)) && <Timeline total={total} asked={parameters} measure={measure} />}
-          <TopTen total={total} asked={parameters} measure={measure} field={field} q={field && q} />
-        </div>
-      )}
+      {searches.map(([field, text]) => (
+        <Similar key={field} {...part} field={field} text={text} name={nameOf(field)} />
+      ))}
+      {hasPartialDate ? <Warning of="Complete the date, or clear it." /> : results}
     </>
+  );
+}
+
+/** A date that is typed in part has the value of an empty field, and fires no `input`. */
+function usePartialDate() {
+  const card = useRef<HTMLDivElement>(null);
+  const [isPartial, setPartial] = useState(false);
+  const check = () => setPartial(card.current?.querySelector('input:invalid') != null);
+  useEffect(check);
+  useEffect(() => card.current?.addEventListener('keyup', check), []);
+  return [card, isPartial] as const;
+}
+
+/** A filter is exact, since a looser one could add up other customers. This offers the values that contain its text. */
+function Similar(props: Part & { field: string; text: string; name: string }) {
+  const { total, asked: parameters, field, text, name } = props;
+  const range = { from: parameters.from, to: parameters.to, by: field };
+  const findSimilar = async () => {
+    const exact = await queryTotal(total, { ...range, where: JSON.stringify({ [field]: text }) });
+    if (exact.rows.length > 0) return [];
+    const keys = (await queryTotal(total, range)).rows.flatMap((row) => keysOf(row)[0] ?? []);
+    return keys.filter((key) => key !== text && key.toLowerCase().includes(text.trim().toLowerCase()));
+  };
+  const { value: keys = [] } = useLoad(findSimilar, JSON.stringify([range, text]), null);
+  if (keys.length === 0) return null;
+  return (
+    <p class="notice chips" aria-label="Similar values">
+      <Text of={`The filter is exact. Similar to "${text}":`} />
+      {keys.slice(0, BARS_MAX).map((key) => (
+        <Link to={filtered({ [name]: key })} text={key} />
+      ))}
+      {keys.length > BARS_MAX && `and ${count(keys.length - BARS_MAX)} more`}
+    </p>
   );
 }
 
@@ -89,7 +129,7 @@ const Timeline = ({ total, asked: parameters, measure }: Part) => (
     <Rows of={useQuery(total, { ...parameters, by: undefined })}>
       {({ rows }) =>
         parameters.window ? (
-          <OverTime rows={rows} measure={measure} every={parameters.window as PeriodRule['every']} />
+          <OverTime rows={rows} measure={measure} every={parameters.window as PeriodRule['every']} range={parameters} />
         ) : (
           <div class="over-time">
             <Headline rows={rows} measure={measure} />
@@ -100,43 +140,53 @@ const Timeline = ({ total, asked: parameters, measure }: Part) => (
   </Card>
 );
 
-function TopTen(props: Part & Search) {
-  const { measure, q } = props;
-  const { found, by, isPartial, rows } = useRanking(props, BARS_MAX);
-  const linkOf = (key: string | null) => here({ field: by, q: key });
-  const hasMore = found.value?.more || rows.length > BARS_MAX;
+function TopTen({ total, asked: parameters, measure, linkOf }: Part & { linkOf: (key: string) => string }) {
+  const found = useQuery(total, { ...parameters, window: undefined, order: `-${measure}`, limit: `${BARS_MAX}` });
+  const listAll = (
+    <a class="button" href={filtered({ list: 'all' })}>
+      List all
+    </a>
+  );
   return (
-    <Card
-      title={isPartial ? `${by} contains "${q}"` : by ? `Top ten: ${by}` : measure}
-      aside={hasMore && <PageLink to={{ page: '1' }} text="List all" />}
-    >
-      <Rows of={found}>
-        {() => {
-          if (rows.length === 0) return <p class="empty">Nothing matches.</p>;
-          return <Bars rows={rows.slice(0, BARS_MAX)} measure={measure} linkOf={linkOf} />;
-        }}
-      </Rows>
+    <Card title={parameters.by ? `Top ten: ${parameters.by}` : measure} aside={parameters.by && listAll}>
+      <Rows of={found}>{({ rows }) => <Bars rows={rows} measure={measure} linkOf={linkOf} />}</Rows>
     </Card>
   );
 }
 
+interface Downloaded {
+  /** The parameters that it is about. */
+  readonly key: string;
+  readonly isBusy?: true;
+  readonly warning?: string | null;
+  readonly escapedCells?: number;
+}
+
 /** Saves every row by window and group, with all measures. */
-function Download({ total, asked: parameters }: Omit<Part, 'measure'>) {
-  const [state, setState] = useState<{ isBusy?: true; warning?: string | null; escapedCells?: number }>({});
-  const save = async () => {
-    setState({ isBusy: true });
+function Download({ total, asked: parameters, isOff }: { total: NamedTotal; asked: QueryParameters; isOff: boolean }) {
+  const key = JSON.stringify(parameters);
+  const shownKey = useRef(key);
+  shownKey.current = key;
+  const [last, setLast] = useState<Downloaded>({ key });
+  const state = last.key === key ? last : { key };
+  const save = async (): Promise<Downloaded> => {
     const { rows, warning } = await queryTotal(total, parameters);
+    if (shownKey.current !== key) return { key: shownKey.current, warning: 'Nothing was saved: the filters changed' };
     if (rows.length === 0) throw new Error('no event matches');
     const { text, escapedCells } = csvOf(rows);
     const href = URL.createObjectURL(new Blob([text], { type: 'text/csv' }));
     Object.assign(document.createElement('a'), { href, download: `${total.name}.csv` }).click();
     URL.revokeObjectURL(href);
-    setState({ warning, escapedCells });
+    return { key, warning, escapedCells };
   };
-  const failed = ({ message }: Refusal) => setState({ warning: `Nothing was saved: ${message}` });
+  const start = async () => {
+    if (isOff || state.isBusy) return;
+    setLast({ key, isBusy: true });
+    setLast(await save().catch(({ message }: Refusal) => ({ key, warning: `Nothing was saved: ${message}` })));
+  };
   return (
     <>
-      <button disabled={state.isBusy} onClick={() => save().catch(failed)}>
+      <button aria-disabled={isOff || state.isBusy} onClick={start}>
         {state.isBusy ? 'Loading…' : 'Download CSV'}
       </button>
       <Warning of={state.warning} />

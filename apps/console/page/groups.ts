@@ -52,6 +52,24 @@ export function startOfLastTwoMonths(days: readonly Row[], nowMs: number): strin
   return months.at(-2) ?? months[0];
 }
 
+export const PERIODS_MAX = 400;
+
+/**
+ * Selects the newest periods for a chart. At an end that the range leaves open, a misdated event must not stretch the
+ * axis: periods in the future are left out, and so are those long before the last one.
+ */
+export function selectDrawn<Period extends { readonly startMs: number }>(
+  periods: readonly Period[],
+  every: PeriodRule['every'],
+  range: { readonly from?: string | undefined; readonly to?: string | undefined },
+  nowMs: number,
+): Period[] {
+  const begun = periods.filter(({ startMs }) => startMs <= nowMs + DAY_MS);
+  const newest = (range.to || begun.length === 0 ? periods : begun).slice(-PERIODS_MAX);
+  const fromMs = range.from ? -Infinity : (newest.at(-1)?.startMs ?? 0) - PERIODS_MAX * PERIODS[every].ms;
+  return newest.filter(({ startMs }) => startMs > fromMs);
+}
+
 /** The range of the current month in a zone, or of one that is `monthsAgo` earlier. Its end is excluded. */
 export function monthRange(timeZone: string, nowMs: number, monthsAgo: number): { from: string; to: string } {
   const now = (part: 'year' | 'month') =>
@@ -75,9 +93,10 @@ function cellsOf(row: Row): [string, unknown][] {
   });
 }
 
+export const valueOf = (row: Row, column: string): unknown => new Map(cellsOf(row)).get(column) ?? null;
+
 /** Null if no event of the row has the amount. */
-export const amountOf = (row: Row, measure: string): Decimal | null =>
-  decimalOf(jsonText(new Map(cellsOf(row)).get(measure) ?? null));
+export const amountOf = (row: Row, measure: string): Decimal | null => decimalOf(jsonText(valueOf(row, measure)));
 
 /** The result of all rows together, which must be in the order of their windows. Null if none has the amount. */
 export function combineRows(rows: readonly Row[], measure: string): Decimal | null {

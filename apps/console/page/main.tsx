@@ -1,12 +1,12 @@
 import { render } from 'preact';
-import { useLayoutEffect, useState } from 'preact/hooks';
+import { useContext, useLayoutEffect, useState } from 'preact/hooks';
 import type { Identity, Leases } from '@tidemark/wire/responses';
-import { type Refusal, TOKEN_KEY, get } from './api.ts';
+import { type Refusal, TOKEN_KEY, get, outages, path } from './api.ts';
 import { Consumers } from './consumers.tsx';
 import { Overview } from './overview.tsx';
 import { Confirmation, DeadLettersView, ParkedView } from './parked.tsx';
 import { Queues, Shards } from './queues.tsx';
-import { type Change, Session, route, useLoad, useRight } from './state.ts';
+import { type Change, Session, route, useLoad, useRight, useTenants } from './state.ts';
 import { Stream } from './stream.tsx';
 import { Streams } from './streams.tsx';
 import { OneTable, OneTotal, Tables } from './tables.tsx';
@@ -102,10 +102,11 @@ function Console({ caller }: { caller: Identity }) {
   const [isLive, setLive] = useState(true);
   const [change, confirm] = useState<Change | null>(null);
   const [revision, moves] = [useEvents('refresh'), useEvents('hashchange')];
+  useEvents('outage');
   const { parts } = route();
   useLayoutEffect(() => {
     document.title = [...parts.filter(Boolean).reverse().map(visible), 'Tidemark'].join(' · ');
-    // Fields show the parameters of the address, also after Back.
+    // What was typed to open another view is done with.
     for (const form of document.forms) form.reset();
     if (moves === 0 || document.activeElement !== document.body) return;
     focusContent();
@@ -132,8 +133,8 @@ function Console({ caller }: { caller: Identity }) {
         <Menu current={parts[0]} />
         <div class="chips">
           <button title={isLive ? 'Pause the updates' : 'Resume the updates'} onClick={() => setLive(!isLive)}>
-            <i class={isLive ? 'dot live' : 'dot'} />
-            {isLive ? 'Live' : 'Paused'}
+            <i class={isLive && outages.size === 0 ? 'dot live' : 'dot'} />
+            {!isLive ? 'Paused' : outages.size === 0 ? 'Live' : 'Down'}
           </button>
           <button aria-label="Light or dark" title="Light or dark" onClick={switchTheme}>
             <i class="theme" />
@@ -149,6 +150,7 @@ function Console({ caller }: { caller: Identity }) {
         </div>
       </header>
       <main tabIndex={-1}>
+        <Outages />
         <View parts={parts} />
       </main>
       {change && <Confirmation change={change} onClose={() => confirm(null)} />}
@@ -156,14 +158,31 @@ function Console({ caller }: { caller: Identity }) {
   );
 }
 
+function Outages() {
+  const names = new Set(Array.from(outages, ([service, { status }]) => (status === 0 ? 'the console' : service)));
+  if (names.size === 0) return null;
+  return (
+    <p class="notice bad" role="status" aria-label="Outages">
+      No response from {[...names].join(', ')}. The page recovers by itself.
+    </p>
+  );
+}
+
 function Menu({ current }: { current: string | undefined }) {
   const mayObserve = useRight('observe');
   const feed = useLoad(async () => mayObserve && get<Leases>('fold-worker', '/v1/fold/leases'), '', null);
   const hasShards = feed.value && feed.value.sharded;
+  const actions = useContext(Session).caller.grants.flatMap((grant) => grant.actions);
+  const mayObserveSome = actions.includes('observe') || actions.includes('admin');
+  const isOffered = (name: string) => {
+    if (name === '') return mayObserve;
+    if (name === 'shards') return hasShards;
+    return mayObserveSome || name === 'tables' || name === 'streams';
+  };
   return (
     <nav class="tabs" aria-label="Views">
       {Object.entries(VIEWS)
-        .filter(([name]) => name !== 'shards' || hasShards)
+        .filter(([name]) => isOffered(name))
         .map(([name, title]) => (
           <a href={`#/${name}`} aria-current={name === current && 'page'}>
             {title}
@@ -177,7 +196,7 @@ function View({ parts: [view, name, id, total] }: { parts: string[] }) {
   const mayObserve = useRight('observe');
   switch (view) {
     case '':
-      return mayObserve ? <Overview /> : <Streams />;
+      return mayObserve ? <Overview /> : <Start />;
     case 'tables':
       if (name && id && total) return <OneTotal key={route().place} tenant={name} table={id} name={total} />;
       return name && id ? <OneTable key={`${name}/${id}`} tenant={name} name={id} /> : <Tables chosen={name} />;
@@ -200,6 +219,15 @@ function View({ parts: [view, name, id, total] }: { parts: string[] }) {
         </Heading>
       );
   }
+}
+
+/** Leads a caller who may not see the overview to their tables, or else to their stream. */
+function Start() {
+  const readable = useContext(Session).caller.grants.filter(({ actions }) => actions.includes('read'));
+  const stream = readable.flatMap(({ streams }) => streams).find((pattern) => !pattern.endsWith('*'));
+  const ofStreams = stream === undefined ? '#/streams' : path`#/streams/${stream}`;
+  location.replace(useTenants().length > 0 ? '#/tables' : ofStreams);
+  return null;
 }
 
 // A token that has expired leads back to the sign-in form. If only one service refuses it, the view says so.

@@ -1,9 +1,10 @@
 import { path } from './api.ts';
+import { Search } from './filters.tsx';
 import { Json } from './json.tsx';
 import { type Op, headOf, opsBetween, opsOf, seqOf } from './log.ts';
 import { route, useLoad } from './state.ts';
 import { jsonText, parseJson } from './text.ts';
-import { Card, type Column, Facts, Go, Link, Listing, Loaded, Search, Text, Time } from './widgets.tsx';
+import { Card, type Column, Facts, Go, Link, Listing, Loaded, Text, Time } from './widgets.tsx';
 
 const documentLink = (stream: string, { target_kind: kind, target_id: id }: Op['op']) => (
   <Link to={path`#/streams/${stream}/documents/${kind}/${id}`} text={`${kind}/${id}`} />

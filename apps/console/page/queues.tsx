@@ -1,8 +1,9 @@
 import type { Lease, Leases, Queue } from '@tidemark/wire/responses';
 import { type List, type Refusal, get, list, path, type Read } from './api.ts';
+import { Search } from './filters.tsx';
 import { useLoad } from './state.ts';
 import { bytes, count, counted, duration } from './text.ts';
-import { Badge, Card, type Column, Heading, Link, Listing, Loaded, Search, Table, Text } from './widgets.tsx';
+import { Badge, Card, type Column, Heading, Link, Listing, Loaded, Table, Text } from './widgets.tsx';
 
 const LISTED = list<Queue>('relay', '/v1/queues', 'queues', 'tenant');
 

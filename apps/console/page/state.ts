@@ -39,6 +39,20 @@ export function useRight(action: string, tenant: string | null = null, stream: s
   );
 }
 
+/** The tenants whose tables the caller may read or post to. A grant for all tenants may name one in its streams. */
+export function useTenants(): string[] {
+  const grants = useContext(Session).caller.grants.filter(({ actions }) =>
+    actions.some((action) => ['read', 'insert', 'write'].includes(action)),
+  );
+  return grants.flatMap(({ tenants, streams }) => {
+    if (tenants !== '*') return tenants;
+    if (streams === '*') return DEFAULT_TENANT;
+    return streams.flatMap((pattern) => /^([\w-]+)\./.exec(pattern)?.[1] ?? []);
+  });
+}
+
+export const DEFAULT_TENANT = '0';
+
 /** All that a view shows follows from the fragment of the address, so it can be shared and works below any prefix. */
 export function route(): { place: string; parts: string[]; query: URLSearchParams } {
   const [, place = '', search = ''] = /^([^?]*)(.*)$/.exec(location.hash || '#/') ?? [];
@@ -67,6 +81,12 @@ const PAUSE_FACTOR = 3;
 /** The pause after a load that has read so many streams or documents: it reads at most 200 in a second. */
 export const paced = (items: number): number => Math.max(LIVE_MS, 5 * items);
 
+const TYPING_PAUSE_MS = 300;
+let typedAtMs = -Infinity;
+
+/** Holds back new loads until the user pauses. */
+export const noteTyping = (): void => void (typedAtMs = performance.now());
+
 type Every<Value> = number | null | ((value: Value) => number);
 
 /**
@@ -89,10 +109,12 @@ export function useLoad<Value>(load: () => Promise<Value>, key = '', everyMs: Ev
       setState({ key, ...loaded });
       const status = loaded.error?.status ?? 200;
       const usualMs = typeof everyMs !== 'function' ? everyMs : loaded.value ? everyMs(loaded.value) : LIVE_MS;
-      const waitMs = status === 0 || status >= 500 ? LIVE_MS : [200, 404, 409].includes(status) ? usualMs : null;
-      if (isLive && waitMs !== null) later(Math.max(waitMs, PAUSE_FACTOR * (performance.now() - startedMs)));
+      if (!isLive) return;
+      if (status === 0 || status >= 500) later(LIVE_MS);
+      else if ([200, 404, 409].includes(status) && usualMs !== null)
+        later(Math.max(usualMs, PAUSE_FACTOR * (performance.now() - startedMs)));
     };
-    void run();
+    timer = setTimeout(run, Math.max(0, typedAtMs + TYPING_PAUSE_MS - performance.now()));
     return () => {
       isOver = true;
       clearTimeout(timer);

@@ -1,8 +1,9 @@
 import { path } from './api.ts';
+import { Search } from './filters.tsx';
 import { route, useLoad, useRight } from './state.ts';
 import { type Progress, type StreamRow, parkedText, streamsOf } from './summary.ts';
 import { count, counted, duration } from './text.ts';
-import { Badge, Card, type Column, Go, Heading, Link, Listing, Loaded, Search } from './widgets.tsx';
+import { Badge, Card, type Column, Go, Heading, Link, Listing, Loaded } from './widgets.tsx';
 
 export const STREAM_COLUMNS: readonly Column<StreamRow>[] = [
   ['Stream', ({ stream }) => <Link to={path`#/streams/${stream}`} text={stream} />],

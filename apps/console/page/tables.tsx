@@ -1,4 +1,4 @@
-import { useContext, useState } from 'preact/hooks';
+import { useContext, useRef, useState } from 'preact/hooks';
 import { withoutRollups } from '@tidemark/tables/rollups';
 import type { Ingested, ListedTable, TableList } from '@tidemark/wire/responses';
 import { type Refusal, exchange, path, withQuery, type Read } from './api.ts';
@@ -9,15 +9,16 @@ import { WithHealth } from './health.tsx';
 import { Json } from './json.tsx';
 import { streamOf } from './names.ts';
 import { Rejects, RejectsBadge } from './rejects.tsx';
-import { type Loading, Session, useLoad } from './state.ts';
+import { DEFAULT_TENANT, type Loading, Session, useLoad, useRight, useTenants } from './state.ts';
 import { count, duration, jsonText, membersOf, parseJson, typeOf } from './text.ts';
 import { Total, described } from './totals.tsx';
 import { Card, type Column, Facts, Go, Heading, Link, Loaded, Table, Text } from './widgets.tsx';
 
 type TableFile = Read<ListedTable<unknown, TotalRule>>;
 
-const DEFAULT_TENANT = '0';
 const EVERY_MS = 5000;
+/** Only an import computes these ids. An event that is posted with another one would count again at the next import. */
+const WHOLE_ROW = 'whole-row';
 
 /** The tables that the caller may read or write to. Neither permission includes the other. */
 function useTables(tenant: string): Loading<readonly (TableFile & { readonly mayWrite: boolean })[]> {
@@ -51,9 +52,7 @@ function describeWindow({ dedupe, retention_secs: secs }: TableFile): string {
 }
 
 export function Tables({ chosen }: { chosen: string | undefined }) {
-  const granted = useContext(Session).caller.grants.flatMap(({ tenants }) =>
-    tenants === '*' ? DEFAULT_TENANT : tenants,
-  );
+  const granted = useTenants();
   const tenant = chosen || (granted.includes(DEFAULT_TENANT) ? DEFAULT_TENANT : (granted[0] ?? DEFAULT_TENANT));
   const columns: Column<TableFile>[] = [
     ['Table', ({ name }) => <Link to={path`#/tables/${tenant}/${name}`} text={name} />],
@@ -86,42 +85,42 @@ export function Tables({ chosen }: { chosen: string | undefined }) {
 export function OneTable({ tenant, name }: { tenant: string; name: string }) {
   const stream = streamOf(tenant, name);
   const tables = useTables(tenant);
-  // The draft is kept here, so that it survives a moment in which ingest does not respond.
-  const draft = useState('');
+  const mayRead = useRight('read', tenant, stream);
+  // The form keeps its draft and its result while ingest does not respond.
+  const known = useRef(tables.value);
+  known.current = tables.value ?? known.current;
+  const table = known.current?.find((candidate) => candidate.name === name);
   return (
     <>
       <div class="spread">
         <Heading title={name}>
           A table of <Link to={path`#/tables/${tenant}`} text={`tenant ${tenant}`} />.
         </Heading>
-        <div class="chips">
-          {tables.value?.find((candidate) => candidate.name === name)?.documents !== false && (
-            <a class="button" href={path`#/streams/${stream}/documents/${name}`}>
-              Records
+        {mayRead && (
+          <div class="chips">
+            {table?.documents !== false && (
+              <a class="button" href={path`#/streams/${stream}/documents/${name}`}>
+                Records
+              </a>
+            )}
+            <a class="button" href={path`#/streams/${stream}/ops`}>
+              Ops
             </a>
-          )}
-          <a class="button" href={path`#/streams/${stream}/ops`}>
-            Ops
-          </a>
-        </div>
+          </div>
+        )}
       </div>
-      <Rejects tenant={tenant} table={name} />
+      {mayRead && <Rejects tenant={tenant} table={name} />}
       <WithHealth stream={stream}>
         <Loaded of={tables}>
-          {(all) => {
-            const table = all.find((candidate) => candidate.name === name);
-            if (table === undefined) return <p class="empty">This tenant has no such table that you may use.</p>;
-            return (
-              <>
-                <Totals tenant={tenant} table={table} />
-                <div class="pair">
-                  <Definition table={table} />
-                  {table.mayWrite && <Post tenant={tenant} table={table} draft={draft} />}
-                </div>
-              </>
-            );
-          }}
+          {() => !table && <p class="empty">This tenant has no such table that you may use.</p>}
         </Loaded>
+        {table && mayRead && <Totals tenant={tenant} table={table} />}
+        {table && (
+          <div class="pair">
+            <Definition table={table} />
+            {table.mayWrite && table.id_field !== WHOLE_ROW && <Post tenant={tenant} table={table} />}
+          </div>
+        )}
       </WithHealth>
     </>
   );
@@ -202,6 +201,10 @@ function blankOf({ schema, id_field: field }: TableFile): string {
 
 type Result = { readonly tone: '' | 'good' | 'warn' | 'bad'; readonly text: string };
 
+const DUPLICATE =
+  'Not stored: the table already has an event with this id. ' +
+  'To correct that event, post it with a new id, and then void the wrong one with tidemark table void.';
+
 /** Sends the text as it was typed, once. */
 async function post(tenant: string, table: string, text: string): Promise<Result> {
   const record = parseJson(text);
@@ -211,7 +214,7 @@ async function post(tenant: string, table: string, text: string): Promise<Result
     // With details, a reused id is not kept as a reject. The user sees the result, and it should fail no invoice.
     const place = withQuery('/v1/ingest', { table, details: '1' });
     const { body } = await exchange<Ingested>('POST', 'ingest', place, { tenant, body: text });
-    if (body.duplicate) return { tone: 'warn', text: 'Not stored: the table already has an event with this id.' };
+    if (body.duplicate) return { tone: 'warn', text: DUPLICATE };
     return { tone: 'good', text: 'The event is stored.' };
   } catch (thrown) {
     const { outcome, message } = thrown as Refusal;
@@ -219,15 +222,18 @@ async function post(tenant: string, table: string, text: string): Promise<Result
   }
 }
 
-function Post(props: { tenant: string; table: TableFile; draft: [string, (text: string) => void] }) {
-  const { tenant, table } = props;
-  const [text, setText] = props.draft;
+function Post({ tenant, table }: { tenant: string; table: TableFile }) {
+  const [text, setText] = useState('');
   const [result, setResult] = useState<Result | null>(null);
   const isRunning = result?.tone === '';
   const send = async () => {
     if (isRunning) return;
     setResult({ tone: '', text: 'Sending…' });
     setResult(await post(tenant, table.name, text));
+  };
+  const edit = (edited: string) => {
+    setText(edited);
+    setResult(null);
   };
   return (
     <Card title="Post an event">
@@ -239,16 +245,17 @@ function Post(props: { tenant: string; table: TableFile; draft: [string, (text: 
           spellcheck={false}
           placeholder={blankOf(table)}
           value={text}
-          onInput={(event) => setText(event.currentTarget.value)}
+          readOnly={isRunning}
+          onInput={(event) => edit(event.currentTarget.value)}
         />
         <p role="status" class={result ? `notice ${result.tone}` : 'note'}>
-          <Text of={result?.text ?? 'It is stored like any other event, and counts in the totals.'} max={2000} />
+          <Text of={result?.text ?? 'This is no test: a posted event will count in the totals.'} max={2000} />
         </p>
         <div class="chips">
           <button class="primary" aria-disabled={isRunning} onClick={send}>
             Post
           </button>
-          {text === '' && <button onClick={() => setText(blankOf(table))}>Start from the schema</button>}
+          {text === '' && <button onClick={() => edit(blankOf(table))}>Start from the schema</button>}
         </div>
       </div>
     </Card>

@@ -1,10 +1,9 @@
 import { useState } from 'preact/hooks';
+import type { QueryParameters } from '@tidemark/wire/responses';
 import { type Decimal, ZERO, decimalText, shareOf, ticksOf } from './decimal.ts';
-import { PERIODS, type PeriodRule, type Row, amountOf, combineRows, keysOf } from './groups.ts';
+import { PERIODS, type PeriodRule, type Row, amountOf, combineRows, keysOf, selectDrawn } from './groups.ts';
 import { count, counted } from './text.ts';
 import { Link } from './widgets.tsx';
-
-const PERIODS_MAX = 400;
 
 /** Places bars on an axis that includes 0, in percent. */
 function axisOf(amounts: readonly Decimal[]) {
@@ -16,14 +15,20 @@ function axisOf(amounts: readonly Decimal[]) {
   return { ticks, barOf };
 }
 
-export function Bars(props: { rows: readonly Row[]; measure: string; linkOf: (key: string | null) => string }) {
+/** A search field cannot ask for a missing or empty value, so such a group is no link. */
+export function GroupName({ of, linkOf }: { of: string | null | undefined; linkOf: (key: string) => string }) {
+  if (of) return <Link to={linkOf(of)} text={of} />;
+  return <span>{of === undefined ? 'all' : of === null ? '(missing)' : '(empty)'}</span>;
+}
+
+export function Bars(props: { rows: readonly Row[]; measure: string; linkOf: (key: string) => string }) {
   const bars = props.rows.map((row) => ({ keys: keysOf(row), amount: amountOf(row, props.measure) }));
   const { barOf } = axisOf(bars.flatMap(({ amount }) => amount ?? []));
   return (
     <ol class="bars">
       {bars.map(({ keys, amount }) => (
         <li key={JSON.stringify(keys)}>
-          <Link to={props.linkOf(keys[0] ?? null)} text={keys.length > 0 ? (keys[0] ?? '(missing)') : 'all'} />
+          <GroupName of={keys[0]} linkOf={props.linkOf} />
           <div>{amount && <i style={{ marginLeft: barOf(amount).start, width: barOf(amount).size }} />}</div>
           <b>{amount ? decimalText(amount) : '–'}</b>
         </li>
@@ -55,27 +60,38 @@ export function OverTime({
   rows,
   measure,
   every,
+  range,
   since,
 }: {
   rows: readonly Row[];
   measure: string;
   every: PeriodRule['every'];
+  range: QueryParameters;
   /** The start of a range that the user did not choose. */
   since?: string | undefined;
 }) {
   const [pointedMs, point] = useState<number | null>(null);
-  const periods = rows.slice(-PERIODS_MAX).flatMap((row) => {
+  const all = rows.flatMap((row) => {
     const [start] = keysOf(row);
     const amount = amountOf(row, measure);
     if (!start || !amount) return [];
     const name = start.slice(0, PERIODS[every].chars).replace('T', ' ');
     return [{ startMs: Date.parse(start), name, amount }];
   });
+  const periods = selectDrawn(all, every, range, Date.now());
   const [first, last] = [periods[0], periods.at(-1)];
   if (!first || !last) return <p class="empty">No period has this amount.</p>;
   const pointed = periods.find(({ startMs }) => startMs === pointedMs) ?? last;
   const { ticks, barOf } = axisOf(periods.map(({ amount }) => amount));
   const percentOf = (ms: number) => `${(100 * ms) / (last.startMs + PERIODS[every].ms - first.startMs)}%`;
+  const at = periods.indexOf(pointed);
+  const onKeyDown = (event: KeyboardEvent) => {
+    const targets = { ArrowLeft: at - 1, ArrowDown: at - 1, ArrowRight: at + 1, ArrowUp: at + 1, Home: 0 };
+    const to = { ...targets, End: periods.length - 1 }[event.key];
+    if (to === undefined || event.altKey) return;
+    event.preventDefault();
+    point((periods[to] ?? pointed).startMs);
+  };
   return (
     <div class="over-time">
       <div class="figures">
@@ -92,7 +108,13 @@ export function OverTime({
         </div>
         <div
           class="columns"
-          role="img"
+          role="slider"
+          tabIndex={0}
+          aria-valuemin={0}
+          aria-valuemax={periods.length - 1}
+          aria-valuenow={at}
+          aria-valuetext={`${pointed.name}: ${decimalText(pointed.amount)}`}
+          onKeyDown={onKeyDown}
           aria-label={`A chart of ${counted(periods.length, every)}`}
           style={{ backgroundSize: `100% ${100 / (ticks.length - 1)}%` }}
         >
@@ -113,9 +135,10 @@ export function OverTime({
           {last !== first && <span>{last.name}</span>}
         </div>
       </div>
-      {rows.length > PERIODS_MAX && (
+      {all.length > periods.length && (
         <p class="muted">
-          The last {PERIODS_MAX} of {count(rows.length)} periods are drawn.
+          The chart has {count(periods.length)} of {count(all.length)} periods. The figure covers all, from{' '}
+          {all[0]!.name} to {all.at(-1)!.name}.
         </p>
       )}
     </div>

@@ -2,10 +2,11 @@ import type { ComponentChildren as Children } from 'preact';
 import { useState } from 'preact/hooks';
 import type { QueryParameters, QueryResponse } from '@tidemark/wire/responses';
 import { exchange, path, withQuery } from './api.ts';
+import { Choice } from './filters.tsx';
 import { stampOf } from './folded.ts';
-import { type TotalRule, fieldsOf, keysOf, measuresOf, periodOf, recentFrom, startOfLastTwoMonths } from './groups.ts';
+import { type TotalRule, fieldsOf, measuresOf, periodOf, recentFrom, startOfLastTwoMonths } from './groups.ts';
 import { type Loading, paced, useChanging } from './state.ts';
-import { jsonText, visible } from './text.ts';
+import { jsonText } from './text.ts';
 import { Bars, OverTime } from './total-charts.tsx';
 import { Card, Loaded, Text, Warning } from './widgets.tsx';
 
@@ -17,7 +18,6 @@ export interface NamedTotal {
 
 /** What a card of the explorer shows. */
 export type Part = { total: NamedTotal; asked: QueryParameters; measure: string };
-export type Search = { field: string | undefined; q: string | undefined };
 
 type Queried = QueryResponse<unknown> & { readonly asked: QueryParameters; readonly warning: string | null };
 
@@ -43,20 +43,6 @@ export function useQuery(
     jsonText(parameters),
     ({ groups_read }) => paced(Number(groups_read) / 10),
   );
-}
-
-/**
- * Queries the groups with the highest measure. If no event has exactly the searched value, `rows` has all values that
- * contain it, whatever the limit, and `isPartial` is true.
- */
-export function useRanking({ total, asked: parameters, measure, field, q }: Part & Search, limit?: number) {
-  const ranked = { ...parameters, window: undefined, order: `-${measure}` };
-  const unfiltered = q ? { ...ranked, by: field, where: undefined } : undefined;
-  const found = useQuery(total, { ...ranked, limit: limit?.toString() }, unfiltered);
-  const { by, where } = found.value?.asked ?? parameters;
-  const part = q && !where ? q.toLowerCase() : null;
-  const rows = found.value?.rows.filter((row) => !part || keysOf(row)[0]?.toLowerCase().includes(part)) ?? [];
-  return { found, by, isPartial: part !== null, rows };
 }
 
 export const Rows = ({ of, children }: { of: Loading<Queried>; children: (found: Queried) => Children }) => (
@@ -102,7 +88,7 @@ export function Total({ total, explorer }: { total: NamedTotal; explorer: string
       <Rows of={found}>
         {({ rows }) =>
           period ? (
-            <OverTime rows={rows} measure={measure} every={period.every} since={from} />
+            <OverTime rows={rows} measure={measure} every={period.every} range={{ from }} since={from} />
           ) : (
             <Bars rows={rows} measure={measure} linkOf={(q) => withQuery(explorer, { measure, q })} />
           )
@@ -115,19 +101,3 @@ export function Total({ total, explorer }: { total: NamedTotal; explorer: string
     </Card>
   );
 }
-
-export const Choice = (props: {
-  label: string;
-  of: readonly string[];
-  chosen: string | undefined;
-  choose: (choice: string) => void;
-}) => (
-  <select
-    aria-label={visible(props.label)}
-    onChange={(event) => props.choose(props.of[event.currentTarget.selectedIndex]!)}
-  >
-    {props.of.map((name) => (
-      <option selected={name === props.chosen}>{visible(name.slice(0, 60))}</option>
-    ))}
-  </select>
-);

@@ -1,6 +1,7 @@
 import type { ComponentChildren as Children } from 'preact';
 import { type List, search } from './api.ts';
-import { LIVE_MS, type Loading, here, route, useChanging } from './state.ts';
+import { Pager } from './pager.tsx';
+import { LIVE_MS, type Loading, route, useChanging } from './state.ts';
 import { count, jsonText, moment, visible } from './text.ts';
 
 /** Shows text from users. It cannot reorder what is around it, and is cut at `max` characters. */
@@ -78,7 +79,8 @@ export function Loaded<Value>({ of, children }: { of: Loading<Value>; children: 
   if (of.error)
     return (
       <p class="notice bad" role="alert">
-        <Text of={of.error.message} max={1000} />
+        <Text of={of.error.message} max={1000} />{' '}
+        {of.error.status === 422 && <button onClick={() => dispatchEvent(new Event('refresh'))}>Try again</button>}
       </p>
     );
   return of.value === undefined ? (
@@ -145,46 +147,29 @@ export function Listing<Row>(props: {
   const [after, wanted] = [route().query.get('after'), route().query.get('q')?.toLowerCase()];
   const matches = wanted ? (row: Row) => textOf(row).toLowerCase().includes(wanted) : null;
   const found = useChanging(stampOf, () => search(source, after, matches), location.hash, isStill ? null : LIVE_MS);
+  const searched = wanted && found.value && `${found.value.items.length} found in ${count(found.value.read)} searched`;
   return (
-    <Loaded of={found}>
-      {({ items, next, read, warning }) => (
-        <>
-          <Warning of={warning} />
-          <Table
-            rows={items}
-            columns={columns}
-            keyOf={source.key}
-            empty={next !== null ? 'Nothing so far.' : wanted ? 'Nothing matches.' : empty}
-          />
-          {(wanted || after !== null || next !== null) && (
-            <footer>
-              <span role="status">{wanted && `${items.length} found in ${count(read)} searched`}</span>
-              {after !== null && <PageLink to={{ after: null }} text="First page" />}
-              {next !== null && <PageLink to={{ after: next }} text={wanted ? 'Search further' : 'Next page'} />}
-            </footer>
-          )}
-        </>
-      )}
-    </Loaded>
+    <>
+      <Loaded of={found}>
+        {({ items, next, warning }) => (
+          <>
+            <Warning of={warning} />
+            <Table
+              rows={items}
+              columns={columns}
+              keyOf={source.key}
+              empty={next !== null ? 'Nothing so far.' : wanted ? 'Nothing matches.' : empty}
+            />
+          </>
+        )}
+      </Loaded>
+      <Pager part={found.value} note={searched} />
+    </>
   );
 }
 
-/** A link to this address with other parameters, which looks like a button. */
-export const PageLink = ({ to, text }: { to: Parameters<typeof here>[0]; text: string }) => (
-  <a class="button" href={here(to)}>
-    {text}
-  </a>
-);
-
 /** A form of one field that leads to another address. */
-export function Go(props: {
-  label: string;
-  name: string;
-  verb?: string;
-  value?: string;
-  to: (text: string) => string;
-}) {
-  const { label, name, verb = 'Open', value = '', to } = props;
+export function Go({ label, name, to }: { label: string; name: string; to: (text: string) => string }) {
   return (
     <form
       class="go"
@@ -195,20 +180,8 @@ export function Go(props: {
         else location.hash = target;
       }}
     >
-      <input
-        type="search"
-        name={name}
-        aria-label={label}
-        placeholder={label}
-        defaultValue={value}
-        required={verb === 'Open'}
-        autocomplete="off"
-      />
-      <button>{verb}</button>
+      <input type="search" name={name} aria-label={label} placeholder={label} required autocomplete="off" />
+      <button>Open</button>
     </form>
   );
 }
-
-export const Search = ({ label }: { label: string }) => (
-  <Go label={label} name="q" verb="Search" value={route().query.get('q') ?? ''} to={(q) => here({ q, after: null })} />
-);

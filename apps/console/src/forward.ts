@@ -14,6 +14,7 @@ interface Call {
 }
 
 export const CALL_MS_MAX = 15_000;
+const PROBE_MS_MAX = 3000;
 /** This is four times the page size of a service, to allow for JSON escapes. */
 const RESPONSE_BYTES_MAX = 32 * 1024 * 1024;
 
@@ -67,11 +68,12 @@ export async function forward(name: string, call: Call, settings: ConsoleSetting
   const service = SERVICES.find((candidate) => candidate.name === name);
   if (!service?.routes.test(`${call.method} ${call.path}`)) return refusal(404, 'the console does not use this route');
   if (!/^[\w-]*$/.test(call.tenant ?? '')) return refusal(400, 'a tenant has only letters, digits, _ and -');
+  const base = new URL(settings[service.setting]);
   const signal = AbortSignal.timeout(CALL_MS_MAX);
   const send = (request: Call) =>
-    exchange(new URL(settings[service.setting]), request, signal).catch(({ code, message }: NodeJS.ErrnoException) => {
+    exchange(base, request, signal).catch(async ({ code, message }: NodeJS.ErrnoException) => {
       // The page retries after a 502, which would keep the fold-worker busy with a query that never finishes.
-      if (signal.aborted && QUERY_ROUTE.test(request.path)) return refusal(422, SLOW_QUERY);
+      if (signal.aborted && QUERY_ROUTE.test(request.path) && (await isAlive(base))) return refusal(422, SLOW_QUERY);
       const reason = signal.aborted ? `no response within ${CALL_MS_MAX / 1000} s` : (code ?? message);
       const isUndone = request.method === 'GET' || code === 'ECONNREFUSED' || code === 'ENOTFOUND';
       const error = `cannot reach ${name} (${reason}): check that it runs at ${service.setting}`;
@@ -87,6 +89,13 @@ export async function forward(name: string, call: Call, settings: ConsoleSetting
   }
   return send(call);
 }
+
+/** Tells a service that is busy with a query from one that hangs. */
+const isAlive = (base: URL): Promise<boolean> =>
+  exchange(base, { method: 'GET', path: '/livez', authorization: undefined }, AbortSignal.timeout(PROBE_MS_MAX)).then(
+    ({ status }) => status === 200,
+    () => false,
+  );
 
 /** Each call has its own connection, so that a load balancer shows the page all replicas in turn. */
 async function exchange(base: URL, call: Call, signal: AbortSignal): Promise<HttpResponse> {
@@ -105,7 +114,7 @@ async function exchange(base: URL, call: Call, signal: AbortSignal): Promise<Htt
   let bytes = 0;
   for await (const chunk of response as AsyncIterable<Buffer>) {
     bytes += chunk.length;
-    if (bytes > RESPONSE_BYTES_MAX) return refusal(502, 'the response exceeds 32 MiB: call the service directly');
+    if (bytes > RESPONSE_BYTES_MAX) return refusal(422, 'the response exceeds 32 MiB: call the service directly');
     chunks.push(chunk);
   }
   // No other header is passed on: WWW-Authenticate would open the browser's own dialog.

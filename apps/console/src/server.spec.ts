@@ -108,20 +108,25 @@ test('a drop whose answer is lost may have been done, and is not sent again', as
 });
 
 test.each([
-  ['totals/usage?by=customer', 422, 'choose whole months or a shorter range'],
-  ['watermark', 502, 'no response within 15 s'],
-])('only a query is refused for good when its time runs out: %s gets %i', async (route, status, message) => {
-  const timeout = new AbortController();
-  const response = Promise.withResolvers<HttpResponse>();
-  const { ask } = await start({}, () => {
-    timeout.abort();
-    return response.promise;
-  });
-  jest.spyOn(AbortSignal, 'timeout').mockReturnValueOnce(timeout.signal);
-  const refusal = await ask(api(`/v1/streams/0.calls/${route}`, 'fold-worker'));
-  response.resolve(json('{}'));
-  expect(refusal).toMatchObject({ status, body: expect.stringContaining(message) });
-});
+  ['totals/usage?by=customer', 200, 422, 'choose whole months or a shorter range'],
+  ['totals/usage?by=customer', 503, 502, 'cannot reach fold-worker'],
+  ['watermark', 200, 502, 'no response within 15 s'],
+])(
+  'only a live service is blamed for a slow query: %s, with /livez %i, gets %i',
+  async (route, live, status, message) => {
+    const timeout = new AbortController();
+    const response = Promise.withResolvers<HttpResponse>();
+    const { ask } = await start({}, ({ url }) => {
+      if (url === '/livez') return { status: live, body: '' };
+      timeout.abort();
+      return response.promise;
+    });
+    jest.spyOn(AbortSignal, 'timeout').mockReturnValueOnce(timeout.signal);
+    const refusal = await ask(api(`/v1/streams/0.calls/${route}`, 'fold-worker'));
+    response.resolve(json('{}'));
+    expect(refusal).toMatchObject({ status, body: expect.stringContaining(message) });
+  },
+);
 
 test('requests above the limit are refused at once, and open ones are answered before the console closes', async () => {
   const [full, slow] = [Promise.withResolvers<void>(), Promise.withResolvers<HttpResponse>()];

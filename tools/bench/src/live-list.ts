@@ -1,5 +1,6 @@
 // The CPU time that a client spends on edits of a live list, in this build and in the last release. The services run
-// in other processes, and do not count. A subscriber reads every snapshot, and a new list checks the results.
+// in other processes, and do not count. A subscriber reads every snapshot, and the fold-worker's documents check
+// the results.
 //   node tools/bench/src/live-list.ts [--quick]
 import { strict as assert } from 'node:assert';
 import path from 'node:path';
@@ -68,6 +69,18 @@ async function fill(stream: string, count: number): Promise<void> {
   if (count > 0) await site.get('fold-worker', `/v1/streams/${stream}/watermark?min_seq=${highestSeq}&wait=55`);
 }
 
+async function fetchDocuments(stream: string): Promise<Map<string, Record<string, unknown>>> {
+  const fold = thisClient.connectFold({ url: site.urls.fold });
+  const all = new Map<string, Record<string, unknown>>();
+  let after: string | null = null;
+  do {
+    const page = await fold.documents(stream, 'item', { after, limit: 1000 });
+    for (const { id, fields } of page.documents) all.set(id, fields);
+    after = page.next as string | null;
+  } while (after !== null);
+  return all;
+}
+
 /** Returns the medians of a single edit and of a loop, each until it is shown and until it is folded. */
 async function measure(client: Client, stream: string, count: number): Promise<number[]> {
   await fill(stream, count);
@@ -80,10 +93,7 @@ async function measure(client: Client, stream: string, count: number): Promise<n
   for (let round = 0; round < ROUNDS; round++)
     loops.push(await trial.edit(Array.from({ length: LOOP }, (_, nth) => [`item-${nth}`, `Round ${round}`])));
   trial.list.close();
-  const check = new Trial(thisClient, stream);
-  await check.settle();
-  const { documents } = check.list.getSnapshot();
-  check.list.close();
+  const documents = await fetchDocuments(stream);
   assert.deepEqual(trial.list.getSnapshot().documents, documents);
   assert.equal(trial.seenDocuments, Math.max(count, LOOP));
   for (const [id, note] of trial.notes) assert.equal(documents.get(id)?.['note'], note);

@@ -9,6 +9,7 @@ import { ask } from '../testing/http.ts';
 import { type ServiceName } from '../testing/launcher.ts';
 import { type RefusingReceiver, startRefusingReceiver } from '../testing/refusing-receiver.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
+import { shows } from './page-steps.ts';
 
 export const MS_MAX = 300_000;
 export const HOSTILE = `<img src=x onerror=window.ran=1></td><script>window.ran=1</script>/../%2F?#'&amp;`;
@@ -130,16 +131,7 @@ export async function open(browser: Browser, token: string | null, address: stri
   return page;
 }
 
-export const shows = (page: Page, selector: string, text: string) =>
-  page.waitForSelector(`${selector}:has-text(${JSON.stringify(text)})`);
-
-export const textsOf = (page: Page, selector: string) =>
-  page.evaluate(`[...document.querySelectorAll(${JSON.stringify(selector)})].map((one) => one.textContent)`);
-
-export async function find(page: Page, text: string): Promise<void> {
-  await page.fill('[name=q]', text);
-  await page.press('[name=q]', 'Enter');
-}
+export const find = (page: Page, text: string): Promise<void> => page.fill('[name=q]', text);
 
 export async function showsFacts(page: Page, facts: Record<string, number | string>): Promise<void> {
   for (const [name, value] of Object.entries(facts))

@@ -10,11 +10,10 @@ import {
   open,
   postOrders,
   relay,
-  shows,
   showsFacts,
-  textsOf,
   useConsole,
 } from './console-site.ts';
+import { shows, textsOf } from './page-steps.ts';
 
 useConsole();
 

@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { deriveRollups } from '@tidemark/tables';
@@ -6,6 +6,7 @@ import type { Browser, Page } from '../testing/application.ts';
 import { post } from '../testing/http.ts';
 import { root } from '../testing/root.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
+import { downloadCsv } from './page-steps.ts';
 
 const DAYS = 365;
 const USAGE = {
@@ -58,13 +59,13 @@ export async function listMonths(browser: Browser, customers: number): Promise<v
 
     await page.click('text=List all');
     await shows('[role=status]', `1 to 20 of ${count}`);
-    await page.click('text=Next page');
-    await shows('tbody tr:first-child', `21customer-20${shown(10 * (customers - 20))}1`);
+    await page.click('text="Next"');
+    await shows('tbody tr:first-child', `customer-20${shown(10 * (customers - 20))}121`);
     await checkLayout(page, 'list');
-    await page.click('text=Last page');
-    await shows('tbody tr:last-child', `${count}customer-${customers - 1}0.101`);
+    await page.click('text="Last"');
+    await shows('tbody tr:last-child', `customer-${customers - 1}0.101${count}`);
     await page.click('text=This month');
-    await shows('tbody tr:first-child', `1=1+1${shown(customers)}1`);
+    await shows('tbody tr:first-child', `=1+1${shown(customers)}11`);
     await page.click('tbody >> text="customer-7"');
     await shows('[data-fact=Range]', shown(customers - 7));
   });
@@ -144,7 +145,6 @@ async function explore(page: Page, events: Events) {
 
   await page.fill('[name=from]', '2025-03-17');
   await page.fill('[name=to]', '2025-04-17');
-  await page.click('text=Apply');
   const billed = events.filter(({ time }) => time >= '2025-03-17' && time < '2025-04-17');
   const bills = [...Map.groupBy(billed, ({ customer }) => customer).values()];
   await shows('.bars', shown(sumOf(bills[0]!)));
@@ -153,17 +153,13 @@ async function explore(page: Page, events: Events) {
   await page.selectOption('[aria-label=Window]', 'whole range');
   await page.waitForSelector('text=sum.price by day', { state: 'detached' });
   await shows('[data-fact=Range]', shown(sumOf(billed)));
-  const [download] = await Promise.all([page.waitForEvent('download'), page.click('text=Download CSV')]);
-  const [header, ...lines] = readFileSync(await download.path(), 'utf8')
-    .trimEnd()
-    .split('\r\n');
+  const [header, ...lines] = await downloadCsv(page);
   const wanted = bills.map((own) => `${own[0]!.customer.replace('=', "'=")},31,${(sumOf(own) / 100).toFixed(2)}`);
   expect([header, lines.sort()]).toEqual(['/data/customer,count,sum.price', wanted.sort()]);
   await shows('[role=status]', '1 cell got a leading');
 
   await page.fill('[name=q]', 'MER-11');
-  await page.press('[name=q]', 'Enter');
-  await page.click('.bars >> text="customer-11"');
+  await page.click('[aria-label="Similar values"] >> text="customer-11"');
   await page.selectOption('[aria-label=Window]', 'month');
   await page.selectOption('[aria-label="Group by"]', 'model');
   await page.reload();
