@@ -1,6 +1,6 @@
 // The CPU time that a client spends on edits of a live list, in this build and in the last release. The services run
-// in other processes, and do not count. A subscriber reads every snapshot, and the fold-worker's documents check
-// the results.
+// in other processes, and do not count. The fold-worker's documents check the results. A subscriber keeps each
+// snapshot, and the last one is read, as under React or Vue. In one case it reads the documents of every snapshot.
 //   node tools/bench/src/live-list.ts [--quick]
 import { strict as assert } from 'node:assert';
 import path from 'node:path';
@@ -25,12 +25,18 @@ class Trial {
   readonly state: Record<string, string> = {};
   readonly notes = new Map<string, string>();
   readonly list: thisClient.LiveList;
+  readsEach = false;
+  seen: thisClient.ListSnapshot;
   seenDocuments = 0;
 
   constructor(client: Client, stream: string) {
     const urls = { relayUrl: site.urls.relay, foldUrl: site.urls.fold };
     this.list = client.liveList({ ...urls, stream, kind: 'item', state: this.state });
-    this.list.subscribe(({ documents }) => (this.seenDocuments = documents.size));
+    this.seen = this.list.getSnapshot();
+    this.list.subscribe((snapshot) => {
+      this.seen = snapshot;
+      if (this.readsEach) this.seenDocuments = snapshot.documents.size;
+    });
   }
 
   /** Resolves when the documents have loaded, and contain every edit. */
@@ -45,6 +51,7 @@ class Trial {
     const before = process.cpuUsage();
     for (const [id, note] of edits) this.list.set(id, 'note', note);
     await Promise.resolve();
+    this.seenDocuments = this.seen.documents.size;
     const shown = cpuMsSince(before);
     await this.settle();
     const folded = cpuMsSince(before);
@@ -81,23 +88,28 @@ async function fetchDocuments(stream: string): Promise<Map<string, Record<string
   return all;
 }
 
-/** Returns the medians of a single edit and of a loop, each until it is shown and until it is folded. */
+/** Returns the medians of a single edit and of two kinds of loop, each until it is shown and until it is folded. */
 async function measure(client: Client, stream: string, count: number): Promise<number[]> {
   await fill(stream, count);
   const trial = new Trial(client, stream);
   await trial.settle();
   const singles: number[][] = [];
   const loops: number[][] = [];
-  for (let nth = 0; nth < ROUNDS * SINGLE_EDITS; nth++)
-    singles.push(await trial.edit([[`item-${nth}`, `Edit ${nth}`]]));
-  for (let round = 0; round < ROUNDS; round++)
-    loops.push(await trial.edit(Array.from({ length: LOOP }, (_, nth) => [`item-${nth}`, `Round ${round}`])));
+  const readLoops: number[][] = [];
+  const loop = (note: string) => trial.edit(Array.from({ length: LOOP }, (_, nth) => [`item-${nth}`, note]));
+  for (let round = 0; round < ROUNDS; round++) {
+    trial.readsEach = true;
+    for (let nth = 0; nth < SINGLE_EDITS; nth++) singles.push(await trial.edit([[`item-${nth}`, `Edit ${round}`]]));
+    readLoops.push(await loop(`Read ${round}`));
+    trial.readsEach = false;
+    loops.push(await loop(`Round ${round}`));
+  }
   trial.list.close();
   const documents = await fetchDocuments(stream);
   assert.deepEqual(trial.list.getSnapshot().documents, documents);
   assert.equal(trial.seenDocuments, Math.max(count, LOOP));
   for (const [id, note] of trial.notes) assert.equal(documents.get(id)?.['note'], note);
-  return [singles, loops].flatMap((runs) => [0, 1].map((at) => median(runs.map((run) => run[at]!))));
+  return [singles, loops, readLoops].flatMap((runs) => [0, 1].map((at) => median(runs.map((run) => run[at]!))));
 }
 
 console.log(machineLine());
@@ -111,7 +123,10 @@ try {
   for (const count of [DOCUMENTS, 0]) {
     const before = await measure(releasedClient, `released-${count}`, count);
     const now = await measure(thisClient, `current-${count}`, count);
-    const names = ['An edit', `A loop of ${LOOP}`].flatMap((name) => [`${name}, shown`, `${name}, folded`]);
+    const names = ['An edit', `A loop of ${LOOP}`, 'The same, each read'].flatMap((name) => [
+      `${name}, shown`,
+      `${name}, folded`,
+    ]);
     printMarkdown(
       [`ms of CPU, from ${count} documents`, `Release ${LAST_RELEASE}`, 'This build', 'Ratio'],
       names.map((name, at) => [name, ...[before[at]!, now[at]!, now[at]! / before[at]!].map(figure)]),
