@@ -3,7 +3,7 @@
 import type { Warning } from './result.ts';
 
 /** The causes that count events in the range of a query. The others concern the whole table. */
-const OF_PERIOD = ['missing', 'unreadable', 'ungrouped', 'spellings', 'shortened', 'ties', 'changed'];
+const OF_PERIOD = ['missing', 'unreadable', 'ungrouped', 'spellings', 'shortened', 'ties', 'changed', 'zone-rules'];
 
 type Counted = Warning & { readonly count: bigint };
 

@@ -69,6 +69,7 @@ export function factsOf(...months: readonly Month[]): InvoiceFacts {
       futureFrom: '2027-01-02',
       ...month.strays,
     },
+    recentHistory: 0n,
     unstored: { ...NONE_UNSTORED, ...month.unstored },
     watermark: { revisions: { '(totals)': 1 }, build: null, ...month.watermark },
     erasedThrough: month.erasedThrough ?? '0',

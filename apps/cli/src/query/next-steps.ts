@@ -19,11 +19,11 @@ export interface Origin {
 }
 
 /** The causes that count the events of a whole total, whatever the query's range and filter. */
-export const OF_WHOLE_TOTAL: readonly string[] = ['mistyped'];
+export const OF_WHOLE_TOTAL: readonly string[] = ['mistyped', 'unfiltered'];
 
 /** Whether `query --events` takes this value. */
 export const isEventSelector = (text: string): boolean =>
-  /^(all|undated|mistyped|(ungrouped|missing|unreadable|mistyped)\..+)$/s.test(text);
+  /^(all|undated|mistyped|(ungrouped|missing|unreadable|mistyped|unfiltered)\..+)$/s.test(text);
 
 /** Whether the warning counts rejects whose records can be printed and imported. */
 export const isRecoverable = ({ cause, hasNoRecords }: Warning): boolean => cause === 'rejects' && !hasNoRecords;
@@ -51,6 +51,7 @@ export function describeNextStep(warning: Warning, origin: Origin): string {
     case 'restores':
       return `resend the events of that time, except voided and erased ones, with: ${formatImportCommand(origin)}`;
     case 'old-format':
+    case 'zone-rules':
       return `repair it with: ${shellCommand(['fold', 'rebuild', stream], ofFold)}`;
     case 'skipped-ops':
     case 'unreadable-ops':

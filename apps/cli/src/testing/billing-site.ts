@@ -29,6 +29,8 @@ export class BillingSite {
   };
   /** Runs before each query, and may replace its response. */
   onQuery: (parameters: Record<string, string>) => Promise<HttpResponse | void> = async () => {};
+  /** That of the next events. */
+  arrival = '2025-12-15T00:00:00Z';
   readonly #ops: Op[] = [];
   #revision = 0;
   #events = 0;
@@ -48,7 +50,7 @@ export class BillingSite {
     for (const record of records) {
       this.#events++;
       const value = JSON.stringify({ customer: 'acme', price: 1, ...record });
-      const op = anEvent(`e${this.#events}`, this.#events, { value, wallClock: '2025-12-15T00:00:00Z' });
+      const op = anEvent(`e${this.#events}`, this.#events, { value, wallClock: this.arrival });
       this.#ops.push(op);
       await this.rig.append(TABLE, op);
     }

@@ -173,7 +173,7 @@ async function trial(views: Views, seed: number, queryCount: number) {
       const amounts = byTime.flatMap(({ cents }) => cents ?? []);
       const sorted = amounts.toSorted((x, y) => Number(x - y));
       const sum = amounts.length > 0 ? amounts.reduce((x, y) => x + y) : null;
-      const counts = distinct.map((name) => [name, new Set(own.flatMap((event) => textOf(event[name]) ?? [])).size]);
+      const counts = distinct.map((name) => [name, new Set(own.flatMap((event) => textOf(event[name]) || [])).size]);
       const row = {
         ...(window && { [period === 'time' ? 'time' : 'arrived_at']: start }),
         ...Object.fromEntries(keys.map((name, at) => [name, texts[at]])),

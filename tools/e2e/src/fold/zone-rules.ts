@@ -66,7 +66,7 @@ async function checkOn(views: Views): Promise<void> {
       for (const [parameters, rows] of CASES) {
         const { text } = await queries.run({ stream, name: 'usage', parameters });
         const request = { stream, parameters };
-        expect({ request, ...JSON.parse(text) }).toMatchObject({ request, rows, warnings: [] });
+        expect({ request, ...JSON.parse(text) }).toMatchObject({ request, rows, warnings: [{ cause: 'zone-rules' }] });
       }
       for (const [range, dates] of FILTERS) {
         const where = parseWhere(JSON.stringify({ time: range }));
