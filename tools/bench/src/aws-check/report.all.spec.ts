@@ -13,7 +13,7 @@ test.each([
 ])('the report does not identify the account in an error or a warning: %#', (text) => {
   const report = new Report();
   report.end(text);
-  const warnings = [JSON.stringify({ level: 'warn', message: text })];
+  const warnings = [JSON.stringify({ level: 'warn', reason: text, message: text })];
   expect(report.format({ ...ENDING, warnings })).not.toMatch(/12345678|someone/);
 });
 
@@ -28,6 +28,20 @@ test('the verdict names each situation that no process has counted', () => {
   const text = report.format({ ...ENDING, metrics });
   expect(text).toContain('\nPASSED, but not exercised: rounds lost to the other relay, throttled rounds,');
   expect(text).toContain('\ntransaction conflicts: 5\nrounds lost to the other relay: not exercised\n');
+});
+
+test("a warning comes with DynamoDB's responses", () => {
+  const warnings = ['ValidationException: no such key', 'op 2 is missing', 'op 2 is missing'].map((reason) =>
+    JSON.stringify({ level: 'warn', reason, message: 'no progress' }),
+  );
+  expect(new Report().format({ ...ENDING, warnings })).toContain(
+    "3 x in the services' logs: no progress\n  reason: op 2 is missing\n  reason: ValidationException: no such key\n",
+  );
+});
+
+test('a hole that only a read has met does not count for the watermark', () => {
+  const metrics = 'tidemark_dynamodb_hole_seqs_total{end="held"} 6';
+  expect(new Report().format({ ...ENDING, metrics })).toContain('holes that a watermark waited for: not exercised');
 });
 
 test('work that ends after an interruption changes neither the verdict nor the checks', async () => {

@@ -20,6 +20,7 @@ export const FULL: Size = { seconds: 240, batches: 4 };
 export const QUICK: Size = { seconds: 24, batches: 1 };
 const BATCH = 500;
 const MINUTE_MS = 60_000;
+const WITH_HOLE = 'with-hole';
 
 /** Takes 15 units for an event, and 5 for an op with two cancelled rounds for each stored one. */
 export function estimateWriteUnits({ seconds, batches }: Size): number {
@@ -75,6 +76,7 @@ export class Scenario {
     await this.#checkLogs();
     await this.#checkTotals();
     await report.check('no service has ended by itself', () => assert.equal(stack.running().length, 5));
+    await report.check('the watermark waits below a missing op until it is stored', () => this.#causeHole());
 
     report.begin('reading the write units');
     await this.#noteUnits(readUnits);
@@ -156,6 +158,22 @@ export class Scenario {
     );
     for (const commandLine of [`log verify --views ${EVENTS} ${CONTENDED}`, 'doctor'])
       await report.check(`tidemark ${commandLine} finds no error`, () => stack.tidemark(commandLine));
+  }
+
+  /**
+   * Stores ops 1, 3 and 2, in that order. A read rarely meets a commit at the right moment, so the check cannot wait
+   * for such a hole. By default a worker would prove at once that no transaction fills this one, so it gets the setting
+   * for writers without transactions.
+   */
+  async #causeHole(): Promise<void> {
+    const { account, stack } = this.#options;
+    await stack.replace('fold-worker', { FOLD_ADD_ERA_GRACE_SECS: '3600' });
+    // `wakeFold` has left three ops in this stream.
+    const store = (seq: number): Promise<void> => account.copyItem('at-first-0', WITH_HOLE, seq);
+    for (const seq of [0, 1, 3]) await store(seq);
+    assert.equal(await this.#traffic.watermarkAfter(WITH_HOLE, 3n), 1n, 'the watermark has passed the missing op 2');
+    await store(2);
+    await this.#traffic.untilWatermark(WITH_HOLE, 3n);
   }
 
   /** The units say nothing about correctness, so a failure to read them does not fail the check. */

@@ -48,9 +48,18 @@ export class Stack {
     return this.#replicas.filter(({ name, process }) => names.includes(name) && process.isRunning);
   }
 
-  async addReplica(name: Service): Promise<void> {
+  async addReplica(name: Service, settings: NodeJS.ProcessEnv = {}): Promise<void> {
     this.#stop.throwIfAborted();
-    this.#replicas.push(await this.#site.addReplica(name));
+    this.#replicas.push(await this.#site.addReplica(name, settings));
+  }
+
+  /** Stops the replicas of the service, and starts one with these settings. */
+  async replace(name: Service, settings: NodeJS.ProcessEnv): Promise<void> {
+    for (const replica of this.running([name])) {
+      await this.#scrape(replica);
+      await replica.process.stop();
+    }
+    await this.addReplica(name, settings);
   }
 
   /** Kills one replica with SIGKILL. Of the fold-workers, that is the one that has read more from Streams. */
