@@ -29,6 +29,6 @@ export { classifyReject, identifyReject } from './rejects.ts';
 export { countOf, type UsageResult, type Warning, warningsIn } from './result.ts';
 export { describeSums, findColumns, parseFigures } from './rows.ts';
 export { completeQuery, findPosition } from './sequence.ts';
-export type { FoldReader, RelayReader, Services } from './services.ts';
+export type { FoldReader, IngestReader, RelayReader, Services } from './services.ts';
 export { findHeldRebuild, findUnchecked } from './strict.ts';
 export { waitAndQuery, waitForArrivals, waitForEvents } from './wait.ts';

@@ -2,6 +2,7 @@
 import { Concerns } from '@tidemark/fold/concerns';
 import { parseStreamName, type QueryParameters, withoutPartition } from '@tidemark/wire';
 import { BillingError, FailedWait } from './error.ts';
+import { findForeignQueue, findForeignViews } from './foreign-stores.ts';
 import { hasSameScope, type UsageResult } from './result.ts';
 import { ARRIVAL_LAG_MS, type Search } from './search.ts';
 import type { Progress, Services, TotalName } from './services.ts';
@@ -39,7 +40,11 @@ export async function waitAndQuery(
       await waitForRebuild();
       result = await fold.query(name, parameters, unstored.head);
     }
-    if (hasSameScope(trial, result)) return { result, unstored };
+    if (!hasSameScope(trial, result)) continue;
+    const topic = parseStreamName(withoutPartition(name.stream));
+    const ofQueue = topic === null ? [] : await findForeignQueue(services, topic.tenant, topic.table);
+    const ofViews = await findForeignViews(services, name.stream, result.body);
+    return { result, unstored: { ...unstored, warnings: [...unstored.warnings, ...ofQueue, ...ofViews] } };
   }
 }
 

@@ -17,6 +17,8 @@ export const ingestAccess: Access = ({ method, route, params, query, headers }) 
     return toInsert(params['tenant'] ?? '', params['table'] ?? '');
   if (method === 'GET' && ['/v1/scale', '/v1/stats', '/v1/table-files'].includes(route))
     return { action: 'observe', tenant: null, stream: null };
+  if (method === 'GET' && route === '/v1/queues/:tenant')
+    return { action: 'observe', tenant: params['tenant'] ?? null, stream: null };
   const lists = method === 'GET' && route === '/v1/tables';
   if (!lists && (method !== 'POST' || route !== '/v1/ingest')) return undefined;
   const tenant = readTenant(headers['x-tenant-id']);

@@ -1,0 +1,18 @@
+import { Controller, Get, Param } from '@nestjs/common';
+import { queuePositionOf } from '@tidemark/broker';
+import { Fault } from '@tidemark/kernel';
+import type { QueuePosition } from '@tidemark/wire/responses';
+import { IngestStores } from './stores.module.ts';
+
+/** Tells which queue this process writes to, so that an invoice can compare it with the relay's. */
+@Controller('v1/queues')
+export class QueuesController {
+  constructor(private readonly stores: IngestStores) {}
+
+  @Get(':tenant')
+  async describe(@Param('tenant') tenant: string): Promise<QueuePosition> {
+    const position = await queuePositionOf(this.stores.broker, tenant);
+    if (position === null) throw new Fault('not_found', `tenant ${tenant} has no queue`);
+    return position;
+  }
+}

@@ -1,0 +1,48 @@
+// Notices services that work on another queue or on other views than those of the relay's log. Each of them is healthy
+// by itself, so the totals lack events without any other sign.
+import { highest } from '@tidemark/kernel';
+import { partitionNames, type QueryWarning } from '@tidemark/wire';
+import type { UsageResult } from './result.ts';
+import type { Services } from './services.ts';
+
+/** A timeline begins at its time in microseconds. No stream gets that far by counting. */
+const TIMELINE_SEQ_MIN = 10n ** 15n;
+
+/** Ingest is asked first, so that a relay with the same queue cannot report an earlier end. */
+export async function findForeignQueue(
+  { ingest, relay }: Services,
+  tenant: string,
+  table: string,
+): Promise<QueryWarning[]> {
+  const written = await ingest?.fetchQueue(tenant);
+  if (!ingest || !written) return [];
+  const { queue: read } = await relay.fetchIntake(tenant, table);
+  if (read === undefined) return [];
+  if (read !== null) {
+    const mayBeSame = read.identity === written.identity || read.identity === null || written.identity === null;
+    // A copy of a queue has the same identity.
+    if (mayBeSame && BigInt(read.end) >= BigInt(written.end)) return [];
+  }
+  const what = `the ingest at ${ingest.url} writes the events of tenant ${tenant} to a queue that the relay does not read`;
+  const fix =
+    'correct its address or its settings, and drain that queue (docs/operating/alerts.md#tidemarkqueuewaiting)';
+  return [{ message: `${what}: ${fix}` }];
+}
+
+/** Finds a watermark in a timeline that the relay's log does not have. */
+export async function findForeignViews(
+  { relay }: Services,
+  stream: string,
+  { folded_through = 0, partitions = [] }: UsageResult['body'],
+): Promise<QueryWarning[]> {
+  const streams = [stream, ...partitionNames(stream, partitions.length)];
+  for (const [at, watermark] of [folded_through, ...partitions].map(BigInt).entries()) {
+    if (watermark < TIMELINE_SEQ_MIN) continue;
+    const { head, bases = [] } = await relay.fetchEnds(streams[at]!);
+    if (watermark <= highest(BigInt(head), BigInt(bases.at(-1) ?? 0))) continue;
+    const what = `the totals of ${stream} were folded from a restored copy of the log, such as that of a drill`;
+    const fix = 'give its fold-worker other views, and empty these (docs/operating/repair.md#start-with-empty-views)';
+    return [{ message: `${what}: ${fix}` }];
+  }
+  return [];
+}
