@@ -82,6 +82,7 @@ describe('what ingest answers', () => {
       '/v1/scale',
       '/v1/stats',
       '/v1/table-files',
+      '/v1/queues/0',
       '/v1/caller',
       '/v1/openapi.json',
       '/v1/health',
@@ -91,6 +92,7 @@ describe('what ingest answers', () => {
     ])
       expect(await ask('GET', url)).toBe(200);
     expect(await ask('GET', '/v1/tables', { headers: { 'x-tenant-id': 'acme' } })).toBe(404);
+    expect(await ask('GET', '/v1/queues/acme')).toBe(404);
     jest.spyOn(ingest.service, 'listTables').mockImplementationOnce(() => {
       throw new Fault('internal', 'a defect');
     });
