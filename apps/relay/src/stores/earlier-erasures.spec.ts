@@ -15,7 +15,11 @@ function openSite(faults: Fault[] = []) {
   });
   const options = {
     broker,
-    transfer: { streams, erasedThrough: async (stream: string) => (stream === '0.kept' ? 0n : 3n) },
+    transfer: { streams },
+    database: {
+      ends: async (names: readonly string[]) =>
+        names.map((stream) => ({ stream, head: 3n, erasedThrough: stream === '0.kept' ? 0n : 3n })),
+    },
     log: { info() {}, warn() {} },
     sleeper: { sleep: async () => {} },
   };
