@@ -15,6 +15,9 @@ export class TcpProxy {
   /** What has happened since the link was cut, in order. It is null while the link works. */
   #held: (() => void)[] | null = null;
 
+  /** Sees what a client sends, before that is passed on. */
+  #onRequest: ((bytes: Buffer) => void) | null = null;
+
   private constructor(target: URL) {
     this.#target = target;
   }
@@ -58,6 +61,18 @@ export class TcpProxy {
     this.#held ??= [];
   }
 
+  /** Cuts the link when a client next sends this text, which is held too. Resolves then, and never after an abort. */
+  cutBefore(text: string, signal?: AbortSignal): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onRequest = (bytes) => {
+        if (signal?.aborted || !bytes.includes(text)) return;
+        this.#onRequest = null;
+        this.cut();
+        resolve();
+      };
+    });
+  }
+
   /** What was sent on the old connections arrives late, as after a retransmission. */
   heal(): void {
     const held = this.#held ?? [];
@@ -74,6 +89,7 @@ export class TcpProxy {
     this.connections++;
     this.#clients.add(client);
     client.on('close', () => this.#clients.delete(client));
+    client.on('data', (bytes: Buffer) => this.#onRequest?.(bytes));
     let upstream: Socket | undefined;
     this.#forward(client, () => upstream);
     this.#pass(() => {
