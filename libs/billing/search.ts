@@ -6,7 +6,10 @@ import { boundsOf, type UsageResult } from './result.ts';
 import type { Progress, RelayReader } from './services.ts';
 
 export interface Search {
-  readonly relay: RelayReader;
+  readonly relay: Pick<
+    RelayReader,
+    'fetchEndsIfAllowed' | 'fetchIntake' | 'listDeadLetters' | 'fetchDeadLetter' | 'readOps'
+  >;
   readonly tenant: string;
   readonly table: string;
   readonly concerns: Pick<Concerns, 'sinceMs' | 'needsRecord' | 'includes' | 'isAhead'>;

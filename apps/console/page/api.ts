@@ -4,6 +4,8 @@ import { parseJson } from './text.ts';
 
 export const SERVICES = ['ingest', 'relay', 'fold-worker'] as const;
 export type Service = (typeof SERVICES)[number];
+/** The console's own server has the route `/warnings`. */
+type Server = Service | 'console';
 export type Query = Readonly<Record<string, string | number | bigint | null | undefined>>;
 
 /** A response of libs/wire, as the page has parsed it. */
@@ -35,14 +37,14 @@ export function withQuery(place: string, query: Query): string {
     : `${place}?${new URLSearchParams(given.map(([name, value]) => [name, `${value}`]))}`;
 }
 
-export const get = <Body>(service: Service, place: string, query: Query = {}) =>
+export const get = <Body>(service: Server, place: string, query: Query = {}) =>
   call<Body>('GET', service, withQuery(place, query));
 
-export const call = async <Body>(method: string, service: Service, place: string): Promise<Read<Body>> =>
+export const call = async <Body>(method: string, service: Server, place: string): Promise<Read<Body>> =>
   (await exchange<Body>(method, service, place)).body;
 
 /** The services that cannot be reached now, with the reason. The window gets the event `outage` for each. */
-export const outages = new Map<Service, Refusal>();
+export const outages = new Map<Server, Refusal>();
 
 const PROBE = '/v1/caller';
 const PROBE_EVERY_MS = 2000;
@@ -55,7 +57,7 @@ const isOutage = ({ status }: Refusal): boolean => status === 0 || status === 50
  */
 export async function exchange<Body>(
   method: string,
-  service: Service,
+  service: Server,
   place: string,
   sent: { readonly tenant?: string; readonly body?: string } = {},
 ): Promise<Exchanged<Body>> {
@@ -70,7 +72,7 @@ export async function exchange<Body>(
 type Exchanged<Body> = { body: Read<Body>; warning: string | null };
 
 /** Probes the service until it responds, and then has the page load everything again. */
-async function watchOutage(service: Service, first: Refusal): Promise<void> {
+async function watchOutage(service: Server, first: Refusal): Promise<void> {
   for (let refusal: Refusal | null = first; refusal !== null && isOutage(refusal);) {
     outages.set(service, refusal);
     dispatchEvent(new Event('outage'));
@@ -86,7 +88,7 @@ async function watchOutage(service: Service, first: Refusal): Promise<void> {
 
 async function send<Body>(
   method: string,
-  service: Service,
+  service: Server,
   place: string,
   sent: { readonly tenant?: string; readonly body?: string },
 ): Promise<Exchanged<Body>> {
@@ -126,7 +128,7 @@ export interface List<Item> {
 
 /** A route with `after`, `limit` and `next`, whose items are in `member`. */
 export function list<Item>(
-  service: Service,
+  service: Server,
   place: string,
   member: string,
   key: keyof Read<Item>,

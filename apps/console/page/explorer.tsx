@@ -6,9 +6,10 @@ import type { Refusal } from './api.ts';
 import { Choice, Filter, filtered } from './filters.tsx';
 import { PERIODS, type PeriodRule, csvOf, fieldsOf, keysOf, measuresOf, monthRange, periodOf } from './groups.ts';
 import { route, useLoad } from './state.ts';
-import { count, visible } from './text.ts';
+import { count, counted, visible } from './text.ts';
 import { Bars, Headline, OverTime } from './total-charts.tsx';
 import { type NamedTotal, type Part, Rows, queryTotal, useQuery } from './totals.tsx';
+import { fetchWarnings, Warnings } from './warnings.tsx';
 import { Card, Link, Text, Warning } from './widgets.tsx';
 
 const WHOLE = 'whole range';
@@ -86,10 +87,24 @@ export function Explorer({ total }: { total: NamedTotal }) {
       {searches.map(([field, text]) => (
         <Similar key={field} {...part} field={field} text={text} name={nameOf(field)} />
       ))}
-      {hasPartialDate ? <Warning of="Complete the date, or clear it." /> : results}
+      {hasPartialDate ? (
+        <Warning of="Complete the date, or clear it." />
+      ) : (
+        <Warnings of={subjectOf(total, parameters)} />
+      )}
+      {!hasPartialDate && results}
     </>
   );
 }
+
+/** The window changes no warning. */
+const subjectOf = ({ stream, name }: NamedTotal, parameters: QueryParameters) => ({
+  ...parameters,
+  window: null,
+  stream,
+  total: name,
+  outside: 1,
+});
 
 /** A date that is typed in part has the value of an empty field, and fires no `input`. */
 function usePartialDate() {
@@ -170,13 +185,17 @@ function Download({ total, asked: parameters, isOff }: { total: NamedTotal; aske
   const [last, setLast] = useState<Downloaded>({ key });
   const state = last.key === key ? last : { key };
   const save = async (): Promise<Downloaded> => {
-    const { rows, warning } = await queryTotal(total, parameters);
+    const { rows } = await queryTotal(total, parameters);
+    const { length } = await fetchWarnings(subjectOf(total, parameters));
     if (shownKey.current !== key) return { key: shownKey.current, warning: 'Nothing was saved: the filters changed' };
     if (rows.length === 0) throw new Error('no event matches');
     const { text, escapedCells } = csvOf(rows);
     const href = URL.createObjectURL(new Blob([text], { type: 'text/csv' }));
     Object.assign(document.createElement('a'), { href, download: `${total.name}.csv` }).click();
     URL.revokeObjectURL(href);
+    // The warnings on the page may be older than the file.
+    dispatchEvent(new Event('refresh'));
+    const warning = length > 0 ? `The file may be incomplete: see the ${counted(length, 'warning')} below.` : null;
     return { key, warning, escapedCells };
   };
   const start = async () => {

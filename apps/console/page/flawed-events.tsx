@@ -12,8 +12,7 @@ export function FlawedEvents({ tables }: { tables: readonly Read<StreamGaps>[] }
   if (flawed.length === 0) return null;
   return (
     <section class="notice" aria-label="Flawed events">
-      Totals may overlook events with a missing or unreadable field. See <code>tidemark status</code>, then change the
-      total, or void and replace the events.
+      Totals may overlook events with a missing or unreadable field. Their table's page says how to get them counted.
       <ul>
         {flawed.slice(0, TABLES_SHOWN).map((table) => (
           <TableLine key={table.stream} table={table} />

@@ -104,14 +104,6 @@ export function Rejects({ tenant, table }: Topic) {
   return (
     <div class="rejects bad">
       <Card title={howMany(newest.value.ends)} aside={<a href={path`#/streams/${stream}`}>Show all</a>}>
-        <p class="note">
-          Rejected records are in neither the table nor its totals, though their sender got a success. When you have
-          dealt with them,{' '}
-          <code>
-            tidemark erase <Text of={stream} />
-          </code>{' '}
-          removes them.
-        </p>
         <Table rows={newest.value.items} columns={columns} empty="" />
       </Card>
     </div>

@@ -12,6 +12,7 @@ import { Rejects, RejectsBadge } from './rejects.tsx';
 import { DEFAULT_TENANT, type Loading, Session, useLoad, useRight, useTenants } from './state.ts';
 import { count, duration, jsonText, membersOf, parseJson, typeOf } from './text.ts';
 import { Total, described } from './totals.tsx';
+import { Warnings } from './warnings.tsx';
 import { Card, type Column, Facts, Go, Heading, Link, Loaded, Table, Text } from './widgets.tsx';
 
 type TableFile = Read<ListedTable<unknown, TotalRule>>;
@@ -110,6 +111,7 @@ export function OneTable({ tenant, name }: { tenant: string; name: string }) {
         )}
       </div>
       {mayRead && <Rejects tenant={tenant} table={name} />}
+      {mayRead && <Warnings of={{ stream, outside: 1 }} />}
       <WithHealth stream={stream}>
         <Loaded of={tables}>
           {() => !table && <p class="empty">This tenant has no such table that you may use.</p>}

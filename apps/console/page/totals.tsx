@@ -1,14 +1,15 @@
 import type { ComponentChildren as Children } from 'preact';
 import { useState } from 'preact/hooks';
 import type { QueryParameters, QueryResponse } from '@tidemark/wire/responses';
-import { exchange, path, withQuery } from './api.ts';
+import { get, path, withQuery } from './api.ts';
 import { Choice } from './filters.tsx';
 import { stampOf } from './folded.ts';
 import { type TotalRule, fieldsOf, measuresOf, periodOf, recentFrom, startOfLastTwoMonths } from './groups.ts';
 import { type Loading, paced, useChanging } from './state.ts';
 import { jsonText } from './text.ts';
 import { Bars, OverTime } from './total-charts.tsx';
-import { Card, Loaded, Text, Warning } from './widgets.tsx';
+import { Warnings } from './warnings.tsx';
+import { Card, Loaded, Text } from './widgets.tsx';
 
 export interface NamedTotal {
   readonly stream: string;
@@ -19,12 +20,11 @@ export interface NamedTotal {
 /** What a card of the explorer shows. */
 export type Part = { total: NamedTotal; asked: QueryParameters; measure: string };
 
-type Queried = QueryResponse<unknown> & { readonly asked: QueryParameters; readonly warning: string | null };
+type Queried = QueryResponse<unknown> & { readonly asked: QueryParameters };
 
 export async function queryTotal({ stream, name }: NamedTotal, parameters: QueryParameters): Promise<Queried> {
   const place = withQuery(path`/v1/streams/${stream}/totals/${name}`, parameters);
-  const { body, warning } = await exchange<QueryResponse<unknown>>('GET', 'fold-worker', place);
-  return { ...body, asked: parameters, warning };
+  return { ...(await get<QueryResponse<unknown>>('fold-worker', place)), asked: parameters };
 }
 
 /** Runs a query, and again after more of the stream was folded. If it has no rows, `otherwise` is run. */
@@ -47,12 +47,7 @@ export function useQuery(
 
 export const Rows = ({ of, children }: { of: Loading<Queried>; children: (found: Queried) => Children }) => (
   <Loaded of={of}>
-    {(found) => (
-      <>
-        <Warning of={found.warning} />
-        {found.rows.length > 0 ? children(found) : <p class="empty">No such event has been counted.</p>}
-      </>
-    )}
+    {(found) => (found.rows.length > 0 ? children(found) : <p class="empty">No such event has been counted.</p>)}
   </Loaded>
 );
 
@@ -85,6 +80,8 @@ export function Total({ total, explorer }: { total: NamedTotal; explorer: string
       <p class="note">
         <Text of={described(rule)} />
       </p>
+      {/* They cover all time, since the overview leads here for flawed events of any age. */}
+      <Warnings of={{ stream: total.stream, total: name, by }} />
       <Rows of={found}>
         {({ rows }) =>
           period ? (

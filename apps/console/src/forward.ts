@@ -37,6 +37,7 @@ const SERVICES = [
     setting: 'CONSOLE_RELAY_URL',
     routes: routes(
       'GET /v1/(queues|streams|consumers)',
+      'GET /v1/intake/*(/*)?',
       'GET /v1/streams/*/head',
       'GET /streams/*/ops',
       'POST /v1/streams/*/consumers/*/(move|parked/\\d+/retry)',

@@ -128,6 +128,18 @@ test.each([
   },
 );
 
+test("warnings are searched with the caller's token, and a refusal is a warning too", async () => {
+  const { ask, seen } = await start({}, () => ({ status: 401, body: '{"error":"no such token"}' }));
+  const path = api('/warnings?stream=0.calls&total=usage&by=customer', 'console');
+  const { warnings } = JSON.parse((await ask(path, { ...PAGE, authorization: 'Bearer t' })).body);
+  expect(warnings).toEqual([{ message: expect.stringMatching(/^not fully checked.*no such token$/), advice: [] }]);
+  expect(seen.map(({ url, headers }) => [url, headers.authorization])).toEqual([
+    ['/v1/streams/0.calls/totals/usage?by=customer&limit=1', 'Bearer t'],
+  ]);
+  expect((await ask(path, {})).status).toBe(403);
+  expect((await ask(api('/warnings?stream=notes&outside=1', 'console'))).status).toBe(404);
+});
+
 test('requests above the limit are refused at once, and open ones are answered before the console closes', async () => {
   const [full, slow] = [Promise.withResolvers<void>(), Promise.withResolvers<HttpResponse>()];
   let count = 0;

@@ -4,6 +4,7 @@ import { setImmediate } from 'node:timers/promises';
 import { type HttpResponse, isLoopback, json, listenPlainly } from '@tidemark/service-kit/plain';
 import type { ConsoleSettings } from './config.ts';
 import { forward, refusal } from './forward.ts';
+import { respondWithWarnings } from './warnings.ts';
 
 /** The files of the page, by their path below the prefix. */
 type Files = ReadonlyMap<string, Pick<HttpResponse, 'body' | 'contentType'>>;
@@ -72,6 +73,7 @@ async function respondTo(
   // The path travels in the query, because browsers and gateways rewrite the segments `..` and `%2F` of a path, and an
   // id may be exactly that.
   const path = url.searchParams.get('path') ?? '';
+  if (name === 'api/console') return respondWithWarnings(path, headers.authorization, settings);
   const tenant = url.searchParams.get('tenant') ?? undefined;
   const sent = method === 'POST' && body.length > 0 ? body : undefined;
   const call = { method, path, authorization: headers.authorization, tenant, body: sent };

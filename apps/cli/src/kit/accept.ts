@@ -1,5 +1,5 @@
 // The `--accept` of an import and an export: a finding fails the command, unless the job names it.
-import { shellOption } from './shell.ts';
+import { shellOption } from '@tidemark/wire/shell';
 import { usage } from './terminal.ts';
 
 export class AcceptedFindings {

@@ -1,5 +1,5 @@
 import { JsonObject, readJson, writeJson } from '@tidemark/wire';
-import { shellOption, shellWord } from './shell.ts';
+import { shellOption, shellWord } from '@tidemark/wire/shell';
 
 /** Returns a warning if a repeated option that takes a list or JSON has lost a value. `key` is as in `by LIST`. */
 export function describeRepeat(key: string, values: readonly string[]): string | null {

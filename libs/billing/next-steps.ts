@@ -1,11 +1,15 @@
 // The command with which a user begins to deal with each cause of a failed invoice or strict query.
-import type { Warning } from '@tidemark/billing';
 import { REPLACE_MARKER, RESTATED_MARKER } from '@tidemark/kernel/texts';
 import { rejectsTable } from '@tidemark/tables';
-import { type QueryParameters, streamName } from '@tidemark/wire';
-import type { Call } from '../kit/command.ts';
-import { shellCommand } from '../kit/shell.ts';
-import { topicOf } from '../reading/pages.ts';
+import { parseStreamName, type QueryParameters, streamName, withoutPartition } from '@tidemark/wire';
+import { shellCommand } from '@tidemark/wire/shell';
+import type { Warning } from './result.ts';
+
+/** The arguments and options of a query or an invoice. The arguments begin with its table and its total. */
+interface Call {
+  readonly args: readonly string[];
+  readonly values: Readonly<Record<string, string | undefined>>;
+}
 
 /** The command whose result was judged. */
 export interface Origin {
@@ -27,6 +31,28 @@ export const isEventSelector = (text: string): boolean =>
 
 /** Whether the warning counts rejects whose records can be printed and imported. */
 export const isRecoverable = ({ cause, hasNoRecords }: Warning): boolean => cause === 'rejects' && !hasNoRecords;
+
+/** The causes for which `query --events` suggests a void. */
+const VOIDED_BY_FLAW: ReadonlySet<string | undefined> = new Set(['missing', 'ungrouped', 'undated']);
+const REVIEW_ROWS = 'review the printed rows';
+
+/** Returns all steps for a warning, in their order. It has none if no command helps. */
+export function listAdvice(warning: Warning, origin: Origin): string[] {
+  const first = describeNextStep(warning, origin);
+  return first === REVIEW_ROWS ? [] : [first, ...listFollowUps(warning, origin)];
+}
+
+/** Returns the steps after that of `describeNextStep`. */
+export function listFollowUps(warning: Warning, origin: Origin): string[] {
+  if (VOIDED_BY_FLAW.has(warning.cause))
+    return ['their list also says how to replace them all with an import and a void'];
+  if (warning.cause === 'unreadable')
+    return ['to bill them, import them corrected and with new ids, and then void the originals as their list says'];
+  if (!isRecoverable(warning)) return [];
+  const importing = `import the printed records before you accept them: ${formatImportCommand(origin)}`;
+  if (origin.invoices !== undefined) return [importing];
+  return ['if invoices have accepted some of them, print them with --invoices and their folder', importing];
+}
 
 /** Returns a few words, a colon, and the command that lists what the warning counts, or repairs it. */
 export function describeNextStep(warning: Warning, origin: Origin): string {
@@ -63,11 +89,13 @@ export function describeNextStep(warning: Warning, origin: Origin): string {
     case 'empty':
       return `see what the total counts with: ${formatQueryCommand(call, {})}`;
     default:
-      return draft === undefined ? 'review the printed rows' : `review the rows with: ${draft}`;
+      return draft === undefined ? REVIEW_ROWS : `review the rows with: ${draft}`;
   }
 }
 
-export function formatImportCommand({ call: { values }, stream }: Origin): string {
+const topicOf = (stream: string): ReturnType<typeof parseStreamName> => parseStreamName(withoutPartition(stream));
+
+function formatImportCommand({ call: { values }, stream }: Origin): string {
   const topic = topicOf(stream);
   return shellCommand(['ingest', 'FILE'], {
     table: topic?.table,

@@ -1,4 +1,4 @@
-import { quoted } from '@tidemark/wire/checks';
+import { quoted } from './checks/check.ts';
 
 /** Quotes an argument of a printed command, unless a shell would pass it on as it is. */
 export const shellWord = (text: string): string => (/^[\w./-][\w.,:/=+%@-]*$/.test(text) ? text : quoted(text));

@@ -1,0 +1,84 @@
+// The console's warnings are those of the command, and its advice gets the events billed.
+import { connectEmbeddedBroker } from '@tidemark/broker/embedded';
+import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit';
+import type { Page } from '../testing/application.ts';
+import { downloadCsv, shows, textsOf } from './page-steps.ts';
+import { checkWidths, signToken, UsageSite } from './usage-site.ts';
+
+const TOTALS = { usage: { by: ['customer', { field: 'time', every: 'day' }], sum: ['price'] } };
+const site = new UsageSite({
+  calls: { totals: TOTALS },
+  hooks: { totals: TOTALS, sender: { format: 'json' }, schema: { properties: { price: { type: 'number' } } } },
+});
+const TODAY = new Date().toISOString().slice(0, 10);
+const event = (id: string, price: unknown, time = TODAY) => ({ event_id: id, customer: 'bo', time, price });
+
+/** Runs the command that the page shows, and that has this text. */
+async function runAdvice(page: Page, text: string, file = '') {
+  const command = await page.textContent(`.warnings code:has-text("${text}")`);
+  const words = command!.match(/'[^']*'|\S+/g)!.map((word) => word.replace(/^'|'$/g, '').replace(/^FILE$/, file));
+  const result = await site.run(...words.slice(1));
+  expect(result).toMatchObject({ code: 0 });
+  return result;
+}
+
+const queryCsv = async (table: string, ...options: string[]) =>
+  site.run('query', table, 'usage', '--tenant', 'acme', '--by', 'customer', '--csv', ...options);
+
+site.pageTest("the overview's link leads to an old unreadable price, and the advice gets it billed", async (open) => {
+  await site.send('calls', [event('recent', 1), event('old', '2,50', '2025-01-15')]);
+  const page = await open('');
+  await page.click('[aria-label="Flawed events"] a');
+  await shows(page, '.warnings', 'with new ids, and then void the originals');
+  await checkWidths(page, 'unreadable');
+  const { stdout, stderr } = await runAdvice(page, '--events unreadable.price');
+  expect(JSON.parse(stdout)).toEqual(event('old', '2,50', '2025-01-15'));
+
+  await page.fill('[name=event]', JSON.stringify(event('old-corrected', 2.5, '2025-01-15')));
+  await page.click('text="Post"');
+  await shows(page, '.post', 'The event is stored');
+  const end = /--arrived-to \S+/.exec(stderr)![0].split(' ');
+  const where = ['--where', '{"event_id":["old"]}', '--reason', 'unreadable'];
+  await site.tidemark('table', 'void', 'calls', '--tenant', 'acme', ...where, ...end, '--yes');
+  await page.waitForSelector('.warnings', { state: 'detached' });
+  expect(await queryCsv('calls', '--strict')).toMatchObject({ code: 0, stdout: expect.stringContaining('bo,2,3.5') });
+});
+
+site.pageTest('Explore warns of rejects and dead letters as the command does, and so does its file', async (open) => {
+  await site.send('hooks', [event('sound', 1), event('refused', '2.50')], '/v1/in/acme/hooks');
+  const dependencies = { clock: systemClock, sleeper: systemSleeper, random: systemRandom };
+  const broker = await connectEmbeddedBroker({ folder: site.path('data/queue'), ...dependencies });
+  await broker.openQueue('acme', 1n << 30n);
+  await broker.publish({ queueName: 'acme', table: 'hooks' }, Buffer.from('no event'));
+  await broker.close();
+  const { stderr } = await queryCsv('hooks', '--wait');
+  const ofCommand = [...stderr.matchAll(/^warning: (.*)/gm)].map(([, message]) => message);
+  expect(ofCommand).toHaveLength(2);
+
+  const page = await open('tables/acme/hooks/usage');
+  await page.waitForSelector('.warnings');
+  expect(await textsOf(page, '.warnings li > bdi')).toEqual(ofCommand);
+  await downloadCsv(page);
+  await shows(page, '.filters [role=alert]', 'The file may be incomplete: see the 2 warnings');
+  await checkWidths(page, 'warnings');
+  await page.fill('[name=q]', 'another customer');
+  await page.waitForSelector('.warnings li:only-child:has-text("1 dead letter")');
+  const reader = await open('tables/acme/hooks/usage', signToken('reader'));
+  await shows(reader, '.warnings:has-text("1 rejected record")', 'dead letters were not checked');
+
+  const table = await open('tables/acme/hooks');
+  await shows(table, '.warnings', '1 dead letter');
+  await checkWidths(table, 'rejects');
+  const { stdout: printed } = await runAdvice(table, 'table rejects');
+  await runAdvice(table, 'ingest FILE', site.write('corrected.ndjson', printed.replace('"2.50"', '2.50')));
+  await table.waitForSelector('[data-fact=Range] >> text="3.50"');
+});
+
+site.pageTest('while the relay is away, a figure says that it was not checked', async (open) => {
+  const page = await open('tables/acme/calls/usage');
+  await page.waitForSelector('[data-fact=Range]');
+  await site.stop(['relay']);
+  await downloadCsv(page);
+  await shows(page, '.filters [role=alert]', 'The file may be incomplete');
+  await shows(page, '.warnings', 'cannot reach relay');
+});
