@@ -3,14 +3,14 @@
 import { highest } from '@tidemark/kernel';
 import { partitionNames, type QueryWarning } from '@tidemark/wire';
 import type { UsageResult } from './result.ts';
-import type { Services } from './services.ts';
+import type { RelayReader, Services } from './services.ts';
 
 /** A timeline begins at its time in microseconds. No stream gets that far by counting. */
 const TIMELINE_SEQ_MIN = 10n ** 15n;
 
 /** Ingest is asked first, so that a relay with the same queue cannot report an earlier end. */
 export async function findForeignQueue(
-  { ingest, relay }: Services,
+  { ingest, relay }: Pick<Services, 'ingest'> & { readonly relay: Pick<RelayReader, 'fetchIntake'> },
   tenant: string,
   table: string,
 ): Promise<QueryWarning[]> {
@@ -31,7 +31,7 @@ export async function findForeignQueue(
 
 /** Finds a watermark in a timeline that the relay's log does not have. */
 export async function findForeignViews(
-  { relay }: Services,
+  { relay }: { readonly relay: Pick<RelayReader, 'fetchEnds'> },
   stream: string,
   { folded_through = 0, partitions = [] }: UsageResult['body'],
 ): Promise<QueryWarning[]> {

@@ -1,4 +1,5 @@
 // What a program needs to warn of an incomplete query as the command does, without the code that saves invoices.
+export { findForeignQueue, findForeignViews } from './foreign-stores.ts';
 export {
   describeNextStep,
   isEventSelector,

@@ -31,7 +31,11 @@ function routes(...own: string[]): RegExp {
 
 /** The routes that the page uses. Nothing can be pushed, erased or rebuilt through the console. */
 const SERVICES = [
-  { name: 'ingest', setting: 'CONSOLE_INGEST_URL', routes: routes('GET /v1/(tables|table-files)', 'POST /v1/ingest') },
+  {
+    name: 'ingest',
+    setting: 'CONSOLE_INGEST_URL',
+    routes: routes('GET /v1/(tables|table-files|queues/*)', 'POST /v1/ingest'),
+  },
   {
     name: 'relay',
     setting: 'CONSOLE_RELAY_URL',

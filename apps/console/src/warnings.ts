@@ -1,17 +1,36 @@
 // The warnings of `tidemark query --wait` and their advice, from the code of the command. Nothing here waits, so the
 // events that the command would wait for get a warning too.
-import { findUnstored, listAdvice, type Warning, warningsIn } from '@tidemark/billing/warnings';
+import {
+  findForeignQueue,
+  findForeignViews,
+  findUnstored,
+  listAdvice,
+  type Warning,
+  warningsIn,
+} from '@tidemark/billing/warnings';
 import { Concerns } from '@tidemark/fold/concerns';
 import { counted } from '@tidemark/kernel/counted';
 import { type HttpResponse, json } from '@tidemark/service-kit/plain';
-import { parseStreamName, type QueryParameters } from '@tidemark/wire';
-import type { QueryResponse, TenantIntake } from '@tidemark/wire/responses';
+import { parseStreamName } from '@tidemark/wire';
+import type { QueryResponse, QueuePosition, StreamEnds, TenantIntake } from '@tidemark/wire/responses';
 import type { ConsoleSettings } from './config.ts';
-import { CALL_MS_MAX, forward, refusal } from './forward.ts';
-import { type Get, Refused, relayReader, unless } from './relay-reader.ts';
+import { refusal } from './forward.ts';
+import { connectAsCaller, type Get, Refused, relayReader, unless } from './readers.ts';
+
+type Getters = Readonly<Record<'relay' | 'fold' | 'ingest', Get>>;
+
+interface Subject {
+  readonly stream: string;
+  readonly tenant: string;
+  readonly table: string;
+  readonly total: string | undefined;
+  readonly query: Readonly<Record<string, string>>;
+  readonly looksOutside: boolean;
+}
 
 /** Events pass a healthy queue much faster. */
 const QUEUED_MS_MAX = 5000;
+const segment = encodeURIComponent;
 
 /**
  * Responds to `/warnings?stream=S`. With `total` and the parameters of a query, it has the warnings of that result.
@@ -26,61 +45,50 @@ export async function respondWithWarnings(
   const { stream = '', total, outside, ...query } = given;
   const topic = parseStreamName(stream);
   if (topic === null) return refusal(404, 'only a table has warnings');
-  const deadline = AbortSignal.timeout(CALL_MS_MAX);
-  const getFrom =
-    (service: string): Get =>
-    async (route) => {
-      if (deadline.aborted) throw new Refused(`the search was stopped after ${CALL_MS_MAX / 1000} s`, 422);
-      const { status, body } = await forward(service, { method: 'GET', path: route, authorization }, settings);
-      if (status !== 200) throw new Refused(reasonIn(body), status);
-      return JSON.parse(body, exactIntegers);
-    };
-
+  const [relay, fold, ingest] = ['relay', 'fold-worker', 'ingest'].map((service) =>
+    connectAsCaller(service, authorization, settings),
+  ) as [Get, Get, Get];
+  const subject = { ...topic, stream, total, query, looksOutside: outside !== undefined };
   const warnings: Warning[] = [];
-  let concerns = new Concerns();
   try {
-    if (total !== undefined) {
-      const totals = `/v1/streams/${encodeURIComponent(stream)}/totals/${encodeURIComponent(total)}`;
-      const body = await getFrom('fold-worker')<QueryResponse<bigint>>(
-        `${totals}?${new URLSearchParams({ ...query, limit: '1' })}`,
-      );
-      warnings.push(...warningsIn({ rows: [], body, warning: null }));
-      concerns = new Concerns(body.scope, body.cutoff, query['where']);
-    }
-    if (outside !== undefined) warnings.unshift(...(await findOutside(getFrom('relay'), topic, concerns)));
+    for await (const warning of findWarnings({ relay, fold, ingest }, subject)) warnings.push(warning);
   } catch (error) {
     if (!(error instanceof Refused)) throw error;
     warnings.push({ message: `not fully checked, so check with tidemark query --wait: ${error.message}` });
   }
   const values = { tenant: topic.tenant === '0' ? undefined : topic.tenant };
-  const origin = { call: { args: [topic.table, total ?? 'TOTAL'], values }, stream, query: query as QueryParameters };
+  const origin = { call: { args: [topic.table, total ?? 'TOTAL'], values }, stream, query };
   const advised = warnings.map((warning) => ({ message: warning.message, advice: listAdvice(warning, origin) }));
   return json(JSON.stringify({ warnings: advised }));
 }
 
-async function findOutside(get: Get, topic: { tenant: string; table: string }, concerns: Concerns): Promise<Warning[]> {
-  const { tenant } = topic;
-  let isDenied = false;
-  const relay = relayReader(get, () => (isDenied = true));
-  const queue = await unless(403, get<TenantIntake>(`/v1/intake/${encodeURIComponent(tenant)}`));
-  const warnings: Warning[] = [...(await findUnstored({ ...topic, relay, concerns, report() {} })).warnings];
-  if (isDenied)
-    warnings.push({ message: `dead letters were not checked: this token lacks observe on tenant ${tenant}` });
-  if (queue !== null && Number(queue.oldest_ms) > QUEUED_MS_MAX)
-    warnings.push({
-      message: `the queue of tenant ${tenant} holds ${counted(queue.pending, 'event')}, not counted yet`,
-    });
-  return warnings;
-}
-
-function exactIntegers(_name: string, value: unknown, context?: { readonly source: string }): unknown {
-  return Number.isInteger(value) && !Number.isSafeInteger(value) ? context?.source : value;
-}
-
-function reasonIn(body: string): string {
-  try {
-    return String((JSON.parse(body) as { error: unknown }).error);
-  } catch {
-    return body.slice(0, 300);
+async function* findWarnings(get: Getters, subject: Subject): AsyncGenerator<Warning> {
+  const { stream, total, query } = subject;
+  let concerns = new Concerns();
+  if (total !== undefined) {
+    const parameters = new URLSearchParams({ ...query, limit: '1' });
+    const route = `/v1/streams/${segment(stream)}/totals/${segment(total)}?${parameters}`;
+    const body = await get.fold<QueryResponse<bigint>>(route);
+    yield* warningsIn({ rows: [], body, warning: null });
+    const fetchEnds = (part: string) => get.relay<StreamEnds>(`/v1/streams/${segment(part)}/head`);
+    yield* await findForeignViews({ relay: { fetchEnds } }, stream, body);
+    concerns = new Concerns(body.scope, body.cutoff, query['where']);
   }
+  if (subject.looksOutside) yield* findOutside(get, subject, concerns);
+}
+
+async function* findOutside(get: Getters, { tenant, table }: Subject, concerns: Concerns): AsyncGenerator<Warning> {
+  // This route needs observe on the tenant, as those of dead letters and lost queues do.
+  const queue = await unless(403, get.relay<TenantIntake>(`/v1/intake/${segment(tenant)}`));
+  const relay = relayReader(get.relay, queue !== null);
+  yield* (await findUnstored({ tenant, table, relay, concerns, report() {} })).warnings;
+  if (queue === null) {
+    yield { message: `dead letters were not checked: this token needs the permission observe on tenant ${tenant}` };
+    return;
+  }
+  if (Number(queue.oldest_ms) > QUEUED_MS_MAX)
+    yield { message: `the queue of tenant ${tenant} holds ${counted(queue.pending, 'event')}, not counted yet` };
+  // A query needs no running ingest.
+  const fetchQueue = () => get.ingest<QueuePosition>(`/v1/queues/${segment(tenant)}`).catch(() => null);
+  yield* await findForeignQueue({ ingest: { url: 'CONSOLE_INGEST_URL', fetchQueue }, relay }, tenant, table);
 }

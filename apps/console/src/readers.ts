@@ -1,6 +1,8 @@
-// The relay as libs/billing searches it for rejects and dead letters, with the caller's own credentials.
+// The services as libs/billing reads them, with the caller's own credentials.
 import type { Search } from '@tidemark/billing/warnings';
 import type { DeadLetter, Parsed, PulledOps, StreamEnds, TableIntake } from '@tidemark/wire/responses';
+import type { ConsoleSettings } from './config.ts';
+import { CALL_MS_MAX, forward } from './forward.ts';
 
 type Read<T> = Parsed<T, number | string>;
 
@@ -21,18 +23,23 @@ const PAGE_OPS = 1000;
 const UNKNOWN_INTAKE = { has_rejects: true, queue_losses: [], restores: [], former_dead_letters: 0 };
 const segment = encodeURIComponent;
 
-/** `onDenied` is called if the caller lacks the permission observe. */
-export function relayReader(get: Get, onDenied: () => void): Search['relay'] {
-  const observing = <T>(reading: Promise<T>): Promise<T | null> =>
-    unless(403, reading).then((value) => {
-      if (value === null) onDenied();
-      return value;
-    });
+/** The result starts no request after CALL_MS_MAX, which bounds a search of many rejects. */
+export function connectAsCaller(service: string, authorization: string | undefined, settings: ConsoleSettings): Get {
+  const deadline = AbortSignal.timeout(CALL_MS_MAX);
+  return async (path) => {
+    if (deadline.aborted) throw new Refused(`the search was stopped after ${CALL_MS_MAX / 1000} s`, 422);
+    const { status, body } = await forward(service, { method: 'GET', path, authorization }, settings);
+    if (status !== 200) throw new Refused(reasonIn(body), status);
+    return JSON.parse(body, exactIntegers);
+  };
+}
+
+export function relayReader(get: Get, mayObserve: boolean): Search['relay'] {
   return {
     fetchEndsIfAllowed: (stream) => unless(403, get<StreamEnds>(`/v1/streams/${segment(stream)}/head`)),
     fetchIntake: async (tenant, table) =>
-      (await observing(get<TableIntake>(`/v1/intake/${segment(tenant)}/${segment(table)}`))) ?? UNKNOWN_INTAKE,
-    listDeadLetters: async (tenant) => (await unless(404, observing(listDeadLetters(get, tenant)))) ?? [],
+      mayObserve ? get<TableIntake>(`/v1/intake/${segment(tenant)}/${segment(table)}`) : UNKNOWN_INTAKE,
+    listDeadLetters: async (tenant) => (mayObserve && (await unless(404, listDeadLetters(get, tenant)))) || [],
     fetchDeadLetter: (tenant, id) =>
       get<DeadLetter>(`/v1/dead-letters/${segment(tenant)}/${segment(id)}`).catch((error: Refused) => {
         if (error.status === 403) return 'denied';
@@ -67,3 +74,15 @@ export const unless = <T>(status: number, reading: Promise<T>): Promise<T | null
     if (error instanceof Refused && error.status === status) return null;
     throw error;
   });
+
+function exactIntegers(_name: string, value: unknown, context?: { readonly source: string }): unknown {
+  return Number.isInteger(value) && !Number.isSafeInteger(value) ? context?.source : value;
+}
+
+function reasonIn(body: string): string {
+  try {
+    return String((JSON.parse(body) as { error: unknown }).error);
+  } catch {
+    return body.slice(0, 300);
+  }
+}
