@@ -1,4 +1,4 @@
-import type { Declaration } from '@tidemark/fold';
+import type { Declaration } from 'tidemark/projection';
 
 /** Products of a shop, with merges that tasks.json does not use. */
 export default {

@@ -1,4 +1,4 @@
-import type { Reducer } from '@tidemark/fold';
+import type { Reducer } from 'tidemark/projection';
 
 /** `op_type` "pay", `target_id` the payer, `field` the payee, `value` the amount in cents. */
 const wallet: Reducer = {

@@ -62,7 +62,7 @@ describe('a declaration that changed without a higher revision', () => {
   async function folded(rig: Rig, reducer: Reducer): Promise<readonly string[]> {
     const worker = rig.worker({ reducers: [reducer], sweepMs: 60_000 });
     await settle(worker);
-    return worker.status().changed;
+    return worker.status().mismatches.map((text) => /^the declaration of domain "(.*?)" changed/.exec(text)![1]!);
   }
 
   it('FLD-7: is noticed by each worker until the documents are rebuilt', async () => {
@@ -74,17 +74,17 @@ describe('a declaration that changed without a higher revision', () => {
     await rig.append(A, anEvent('b', 2));
     await rig.announce(A);
     expect(await folded(rig, declared('new'))).toEqual(['event']);
-    expect(await folded(rig, declared('old'))).toEqual([]);
+    expect(await folded(rig, declared('old'))).toEqual(['event']);
 
     const reducers = [declared('new')];
     const worker = rig.worker({ reducers });
     await new FoldOperator({ ...rig, worker, reducers, clock: rig.time }).rebuild(A);
     for (let tick = 0; tick < 10; tick++) await worker.tick();
-    expect(worker.status().changed).toEqual([]);
+    expect(worker.status().mismatches).toEqual([]);
     expect(await folded(rig, declared('new'))).toEqual([]);
   });
 
-  it('FLD-7: is not reported with a higher revision, or for reducers in code', async () => {
+  it('FLD-7: is not reported with a higher revision, or for the built-in reducer', async () => {
     const rig = new Rig();
     await rig.append(A, anEvent('a', 1));
     await rig.announce(A);

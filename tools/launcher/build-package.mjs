@@ -6,6 +6,7 @@ import { cpSync, existsSync, readFileSync, readdirSync, rmSync, writeFileSync } 
 import path from 'node:path';
 import { rolldown } from 'rolldown';
 import { input, nodeCheck, threads } from './bundle.mjs';
+import { buildProjection } from './build-projection.mjs';
 import { pageAssets } from './page-assets.mjs';
 import { outDir, root } from './paths.mjs';
 import { packageFolders, sbom } from './sbom.mjs';
@@ -62,6 +63,7 @@ export async function buildPackage() {
   const packages = packageFolders(bundled);
   writeFileSync(path.join(folder, 'THIRD-PARTY-LICENSES.txt'), licences(packages));
   writeFileSync(path.join(folder, 'sbom.cdx.json'), sbom(packages));
+  await buildProjection(path.join(folder, 'projection'));
   execFileSync(process.execPath, [
     path.join(import.meta.dirname, 'build-client.mjs'),
     `${folder}/client`,

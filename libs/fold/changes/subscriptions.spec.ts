@@ -97,7 +97,9 @@ class World extends Rig {
 
   /** What readers of the documents see, by id. */
   async shown(kind: string, prefix: string): Promise<Map<string, object>> {
-    const { documents } = JSON.parse((await findDocuments(this.views, S, kind, null, 1000, [])).text) as {
+    const { documents } = JSON.parse(
+      (await findDocuments(this.views, S, kind, null, 1000, [], undefined, '', true)).text,
+    ) as {
       documents: { id: string; fields: object }[];
     };
     return new Map(documents.filter(({ id }) => id.startsWith(prefix)).map(({ id, fields }) => [id, fields]));
@@ -179,7 +181,7 @@ test.each(Array.from({ length: 60 }, (_, seed) => seed))(
       ['note', 'a1'],
       ['log', ''],
     ] as const;
-    const subscribers = topics.map(([kind, prefix]) => new Subscriber({ stream: S, kind, prefix }));
+    const subscribers = topics.map(([kind, prefix]) => new Subscriber({ stream: S, kind, prefix, skipsFailed: true }));
     for (let n = 0; n < 150; n++) await step(world, subscribers);
 
     const newest = Math.max(...world.processes.map(({ revision }) => revision));

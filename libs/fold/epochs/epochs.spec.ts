@@ -368,7 +368,7 @@ describe('a rebuild started by an operator', () => {
 
   it('FLD-7: is continued by a worker that starts later, without any change from the feed', async () => {
     const rig = await folded(9, 0);
-    const noWorker = { look: async () => {}, status: () => rig.worker().status() };
+    const noWorker = { look: async () => {}, review() {}, status: () => rig.worker().status() };
     const operator = new FoldOperator({
       worker: { ...noWorker, partitions: rig.worker().partitions },
       opStore: rig.opStore,

@@ -1,5 +1,6 @@
 import type { StoredMark, Views } from '@tidemark/views';
-import { definitionOf, removedIn } from '../totals/revisions.ts';
+import { definitionOf, removedIn, definitionIn } from '../totals/revisions.ts';
+import { failuresOf } from '../projections/failures.ts';
 
 /**
  * One pass that deletes the rows of the kinds that were removed from a stream's shown epoch (TOT-4). A kind never
@@ -36,8 +37,11 @@ export class RemovedRows {
 /** The kinds that may have rows in the epoch although they are not part of it. */
 export function obsoleteKinds({ revisions }: StoredMark): string[] {
   const entry = revisions.totals;
-  if (entry === null) return [];
+  const projected = (revisions.projections?.removed ?? []).flatMap((kind) => [kind, failuresOf(kind)]);
+  // A total keeps the rows of a kind that a removed projection had too.
+  const states = projected.filter((kind) => !definitionIn({ revisions })?.totals.some(({ name }) => name === kind));
+  if (entry === null) return states;
   const { table, totals, documents } = definitionOf(entry.definition);
   // In a table without totals, a worker of 0.3.0 may have left documents although they were off.
-  return [...removedIn(revisions), ...(documents === false && totals.length === 0 ? [table] : [])];
+  return [...states, ...removedIn(revisions), ...(documents === false && totals.length === 0 ? [table] : [])];
 }

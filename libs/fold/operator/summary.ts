@@ -55,6 +55,7 @@ const holdsRejects = ({ stream }: FoldedStream): boolean =>
   parseStreamName(stream)?.table.endsWith('_rejected') ?? false;
 
 const byNeed = (a: FoldedStream, b: FoldedStream): number =>
+  (b.failed?.length ?? 0) - (a.failed?.length ?? 0) ||
   b.holes.length - a.holes.length ||
   b.parked - a.parked ||
   Number(b.lag_ops - a.lag_ops) ||

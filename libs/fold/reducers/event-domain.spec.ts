@@ -101,12 +101,13 @@ describe('a reducer of the domain event', () => {
     const earlier = { ...reducers[0]!, digest: digestOf(OF_RIDES as unknown as DomainDeclaration) };
     await fold(rig, [earlier, withBuiltIn([])[1]!], ride('old'));
     const worker = await fold(rig, withBuiltIn(reducers), ride('new'));
-    expect([await idsOf(rig, 'rides'), worker.status().changed]).toEqual([['new'], ['event']]);
+    expect([await idsOf(rig, 'rides'), worker.status().lacksRecords]).toEqual([['new'], true]);
+    expect(worker.status().mismatches).toEqual([]);
 
     await rig.views.startBuild(S, (await rig.views.mark(S))!.revisions);
     const restarted = await fold(rig, withBuiltIn(reducers), ride('newer'));
     while ((await rig.views.mark(S))?.epoch === 1) await restarted.tick();
-    expect([await idsOf(rig, 'rides'), restarted.status().changed]).toEqual([['new', 'newer', 'old'], []]);
+    expect([await idsOf(rig, 'rides'), restarted.status().lacksRecords]).toEqual([['new', 'newer', 'old'], false]);
     expect((await findDocuments(rig.views, S, 'customer', null, 10, [])).text).toContain('"id":"Bo"');
   });
 });

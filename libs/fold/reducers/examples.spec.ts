@@ -15,7 +15,7 @@ import { loadReducers } from './load.ts';
 const example = (name: string): Promise<LoadedReducers> =>
   loadReducers(resolve(import.meta.dirname, '../../../docs/examples', name), {
     readText: (file) => readFile(file, 'utf8'),
-    importDefault: async (file) => (await import(file)).default,
+    importModule: async (file) => ({ exported: (await import(file)).default, digest: 'code' }),
   });
 
 /** The fields of a document after these ops, and some of them again. */

@@ -16,7 +16,7 @@ const DECLARATION = {
 /** A source that holds one file, as text or as a module. */
 const holding = (held: unknown) => ({
   readText: async () => String(held),
-  importDefault: async () => held,
+  importModule: async () => ({ exported: held, digest: 'code' }),
 });
 
 async function problemOf(file: string, held: unknown): Promise<string> {
@@ -80,14 +80,14 @@ describe('reducers that are loaded from a file', () => {
   it('are refused when the file cannot be read or the module cannot be run', async () => {
     const fails = () => Promise.reject(new Error('no such file'));
     for (const file of ['r.json', 'r.ts']) {
-      const loaded = loadReducers(file, { readText: fails, importDefault: fails });
+      const loaded = loadReducers(file, { readText: fails, importModule: fails });
       await expect(loaded).rejects.toMatchObject({ code: 'misconfigured', message: `${file}: no such file` });
     }
   });
 
   it.each([
-    ['nothing', undefined, 'r.ts: /: expected an object'],
-    ['a text', 'x', 'r.ts: /: expected an object'],
+    ['nothing', undefined, 'r.ts: /: expected an object as the default export, such as { projections: [order] }'],
+    ['a text', 'x', 'r.ts: /: expected an object as the default export, such as { projections: [order] }'],
     ['no reducer', { reducers: [] }, 'r.ts: /reducers: expected a non-empty array'],
     ['what is no reducer', { reducers: [1] }, 'r.ts: /reducers/0: expected a reducer'],
     ['a reducer without domain', { reducers: [{}] }, 'r.ts: /reducers/0/domain: expected a string'],

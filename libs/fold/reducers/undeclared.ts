@@ -1,7 +1,7 @@
 import { DELETION } from '@tidemark/views';
 import { quoteJson } from '@tidemark/wire';
 import { eventReducer, withRecords } from './event-reducer.ts';
-import { ANY_DOMAIN, type Reduced, type Reducer, isNameTooLong, jsonProblem } from './reducer.ts';
+import { ANY_DOMAIN, type Reduced, type Reducer, isNameTooLong, jsonProblem, ownsKind } from './reducer.ts';
 
 /**
  * Adds the built-in reducers: that of events, and that of undeclared domains. A file's reducer of `event` adds to the
@@ -25,8 +25,7 @@ const NOT_FOLDED: Reduced = { kind: 'not_folded' };
  * to later writes. `owned`: kinds of declared domains, whose documents stay as they are declared.
  */
 function undeclaredReducer(owned: readonly string[]): Reducer {
-  const isOwned = (kind: string) =>
-    owned.some((name) => (name.endsWith('*') ? kind.startsWith(name.slice(0, -1)) : kind === name));
+  const isOwned = (kind: string) => ownsKind({ kinds: owned }, kind);
   return {
     domain: ANY_DOMAIN,
     revision: 0,

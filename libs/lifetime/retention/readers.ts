@@ -1,6 +1,6 @@
 import { asFault, Fault, highest, lowest } from '@tidemark/kernel';
 import type { StreamLifetime, StreamOrder } from '@tidemark/op-store';
-import { awaitsTimeline, type ViewState, type Views } from '@tidemark/views';
+import { awaitsTimeline, type ViewState, type Views, type StoredMark } from '@tidemark/views';
 import { changeEach, readLifetimes, restingPagesOf } from '../pages.ts';
 import { changeLog, changeStream, enabledLog, type LifetimeOptions } from '../options.ts';
 import { Gone } from '../read/whole-log.ts';
@@ -202,8 +202,10 @@ export class FoldReporter {
     // Once their ops are deleted, the views are the only copy of what these marks cover.
     await this.#views.flush?.();
     const reached = new Map<string, bigint>();
+    // Projections that have paused need the ops since then.
+    const neededAfter = ({ watermark, notes }: StoredMark) => notes?.pausedAt ?? watermark.foldedThrough;
     for (const { stream, mark, build } of page)
-      reached.set(stream, lowest(mark.watermark.foldedThrough, (build ?? mark).watermark.foldedThrough));
+      reached.set(stream, lowest(neededAfter(mark), neededAfter(build ?? mark)));
     // After lost commits, the rebuild that repairs the view needs all ops.
     for (const { stream, mark } of page) if (awaitsTimeline(mark, this.#base)) reached.set(stream, 0n);
     const reportedIn = ({ folds }: StreamLifetime) => folds.find((fold) => fold.name === name)?.through ?? 0n;

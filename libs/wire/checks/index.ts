@@ -25,6 +25,7 @@ export {
   RESEND_PREFIX,
   tableOf,
 } from './consumers.ts';
+export { failedProjectionText } from './fold.ts';
 export { isStoreCheck } from './services.ts';
 export { FIX_FILE, MIXED_RULES } from './tables.ts';
 
@@ -55,6 +56,7 @@ export const CHECKS: readonly Check[] = [
   { area: 'fold', alert: 'TidemarkFoldLagging', find: fold.stalledStreams },
   { area: 'fold', alert: 'TidemarkOpsNotFolded', find: fold.notFolded },
   { area: 'fold', alert: 'TidemarkOpsParked', find: fold.parkedOps },
+  { area: 'fold', alert: 'TidemarkDocumentsRefused', find: fold.failedProjections },
   { area: 'fold', alert: 'TidemarkServiceWarning', find: fold.wrongTotals },
   { area: 'fold', alert: 'TidemarkEventsNotCounted', find: fold.totalGaps },
   { area: 'fold', alert: 'TidemarkViewIncomplete', find: fold.truncatedViews },

@@ -3,7 +3,7 @@ import { type SourceFile, type Violation, at, importsOf, isCode, isTest, isTestS
 
 /** The parts of libs/fold from the top down, as docs/internals/architecture.md shows them. */
 const FOLD_LAYERS = [
-  ['index.ts'],
+  ['index.ts', 'projection.ts'],
   ['operator'],
   ['worker', 'query', 'changes'],
   ['project', 'read', 'move'],
@@ -11,6 +11,7 @@ const FOLD_LAYERS = [
   ['report.ts'],
   ['totals'],
   ['reducers', 'watermark'],
+  ['projections'],
 ];
 
 const partOf = (file: string): string => file.split('/')[2] ?? '';

@@ -97,6 +97,15 @@ const TIMES: readonly { alert: string; series: Record<string, string>; quiet: nu
     quiet: 69,
     firing: 8,
   })),
+  ...[
+    ['1x9', '0x9'],
+    ['0x9', '1x9'],
+  ].map(([failed, mismatches]) => ({
+    alert: 'TidemarkDocumentsRefused',
+    series: { tidemark_fold_failed_projections: failed!, tidemark_fold_mismatches: mismatches! },
+    quiet: 1,
+    firing: 3,
+  })),
   {
     alert: 'TidemarkErrors',
     series: { 'tidemark_http_request_seconds_count{status="500"}': '_x8 3x20', up: '1x30' },

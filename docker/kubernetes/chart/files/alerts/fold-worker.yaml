@@ -23,6 +23,15 @@ groups:
           summary: 'Ops of the last hour could not be folded and were parked.'
           runbook_url: docs/operating/alerts.md#tidemarkopsparked
 
+      - alert: TidemarkDocumentsRefused
+        expr: max by (namespace) (tidemark_fold_failed_projections + tidemark_fold_mismatches) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Reads of some documents are refused, because a projection has failed or the module was edited.'
+          runbook_url: docs/operating/alerts.md#tidemarkdocumentsrefused
+
       - alert: TidemarkViewIncomplete
         expr: |
           sum by (namespace, end) (
