@@ -13,6 +13,8 @@ interface Queued extends Posted {
   readonly seq: bigint;
   /** It was queued while an erasure ran, which may remove it or not. */
   isInDoubt: boolean;
+  /** The seq in the log of the last push before it was queued. */
+  readonly pushedThrough: bigint;
 }
 
 /** The log refuses these events, so they are parked. A replay stores them, behind later events. */
@@ -32,6 +34,7 @@ export class TableJudge {
   #erasedThrough = 0n;
   /** Rises when an erasure begins and when it ends, so it is odd while one runs. */
   #phase = 0;
+  #pushedThrough = 0n;
 
   get isErasing(): boolean {
     return this.#phase % 2 === 1;
@@ -46,7 +49,11 @@ export class TableJudge {
   }
 
   queued(posted: Posted, seq: bigint): void {
-    this.#queued.set(posted.attempt, { ...posted, seq, isInDoubt: this.isErasing });
+    this.#queued.set(posted.attempt, { ...posted, seq, isInDoubt: this.isErasing, pushedThrough: this.#pushedThrough });
+  }
+
+  pushed(seq: bigint): void {
+    this.#pushedThrough = seq;
   }
 
   /** Returns what to call when the erasure has ended. `through` is the end of the queue. */
@@ -63,6 +70,7 @@ export class TableJudge {
     for (const { event_id, seq } of letters.map((posted) => this.#queuedOf(posted)))
       if (seq <= this.#erasedThrough) this.violations.add(`ERA-1: the erased event ${event_id} is a dead letter`);
     let last = { event_id: -1, seq: 0n, lamport: 0n };
+    const pushes = new Map(log.filter(({ op }) => op.site !== 0n).map(({ seq, op }) => [seq, op.lamport]));
     for (const op of eventsIn(log)) {
       const event = this.#queuedOf(postedOf(op));
       const { event_id, seq } = event;
@@ -71,6 +79,8 @@ export class TableJudge {
       if (seq < last.seq) this.violations.add(`BRK-5: event ${event_id} is stored behind the later ${last.event_id}`);
       else if (op.lamport <= last.lamport)
         this.violations.add(`RLY-20: event ${event_id} loses against the earlier ${last.event_id}`);
+      if (op.lamport <= (pushes.get(event.pushedThrough) ?? 0n))
+        this.violations.add(`RLY-20: event ${event_id} loses against the earlier push`);
       last = { event_id, seq, lamport: op.lamport };
     }
   }

@@ -35,11 +35,11 @@ export class Users {
   }
 
   /** A pushed op has the time as its lamport, so that later events must be raised above it. */
-  async push({ stream }: Table): Promise<void> {
+  async push({ stream, judge }: Table): Promise<void> {
     const { log, time } = this.#world;
-    await log.append(stream, [
-      anOp({ opId: `push${++this.#pushes}`, lamport: BigInt(Math.floor(time.now())) * 1000n }),
-    ]);
+    const op = anOp({ opId: `push${++this.#pushes}`, lamport: BigInt(Math.floor(time.now())) * 1000n });
+    const [outcome] = await log.append(stream, [op]);
+    judge.pushed(outcome!.seq);
   }
 
   replay(): void {
