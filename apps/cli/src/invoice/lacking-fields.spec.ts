@@ -49,6 +49,14 @@ test('INV-3: a rare spelling of a number in --where is counted once, also beside
   ).toMatchObject(SAVED);
 });
 
+test('INV-3: if one query cannot list the spellings of a field, the job must declare that there is only one', async () => {
+  await site.define([usageTotal()]);
+  await site.send({ time, customer: 42 });
+  site.onQuery = async ({ where }) => (where === '{}' ? { status: 400, body: 'too many rows' } : undefined);
+  expect(acceptOf(await site.bill(1, '--where {"customer":42}'))).toBe('spellings.customer=1');
+  expect(await site.bill(1, '--where {"customer":42} --accept spellings.customer')).toMatchObject(SAVED);
+});
+
 test('INV-3: a void before the first period hides no new event with such a date', async () => {
   jest.spyOn(Date, 'now').mockReturnValue(Date.parse('2025-12-20'));
   await site.define([usageTotal()]);

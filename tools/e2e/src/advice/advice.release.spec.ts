@@ -3,11 +3,12 @@ import { buildServices } from '../testing/service-process.ts';
 import { createStore, settingsOf } from '../testing/stores.ts';
 import { BilledSite, centsOf, parseLines } from './billed-site.ts';
 import { CHANGE_REPAIRS } from './change-repairs.ts';
-import { FEBRUARY, JANUARY, MARCH, REPAIRS } from './repairs.ts';
+import { INPUT_REPAIRS } from './input-repairs.ts';
+import { FEBRUARY, JANUARY, MARCH, type Repair, REPAIRS } from './repairs.ts';
 
 type Row = BilledSite['billed'][number];
 
-const ROWS = [...REPAIRS, ...CHANGE_REPAIRS];
+const ROWS = [...REPAIRS, ...CHANGE_REPAIRS, ...INPUT_REPAIRS.flatMap(onEveryStack)];
 const SAVED = { code: 0, stdout: expect.any(String), stderr: expect.stringContaining('saved as') };
 
 let servers: Servers;
@@ -27,7 +28,7 @@ test.concurrent.each(ROWS.map((repair) => [repair.title, repair] as const))(
     await using site = new BilledSite(servers);
     site.set({ ...settingsOf(store, servers), TIDEMARK_NATS_PREFIX: `advice${ROWS.indexOf(repair)}` });
     await createStore(site, store);
-    site.define({});
+    site.define(repair.isSplit ? { partitions: 2 } : {});
     await repair.prepare?.(site);
     await site.start();
     await site.send(JANUARY, FEBRUARY, ...early);
@@ -58,6 +59,16 @@ test.concurrent.each(ROWS.map((repair) => [repair.title, repair] as const))(
     expect(centsOf(JSON.parse(whole).sum)).toBe(calls.reduce((sum, { cents }) => sum + cents, 0));
   },
 );
+
+function onEveryStack(repair: Repair): Repair[] {
+  const { title } = repair;
+  const stores = (['sqlite', 'postgres', 'dynamodb'] as const).map((store) => ({
+    ...repair,
+    title: `${title} (${store})`,
+    store,
+  }));
+  return [...stores, { ...repair, title: `${title} (split)`, isSplit: true }];
+}
 
 function addUp(rows: readonly Row[]): Record<string, { count: number; cents: number }> {
   const sums: Record<string, { count: number; cents: number }> = {};

@@ -5,14 +5,18 @@ import { INVOICE_CAUSES } from '@tidemark/billing';
 import { root } from '../testing/root.ts';
 import { CHANGE_REPAIRS } from './change-repairs.ts';
 import { DELIVERY_REPAIRS } from './delivery-repairs.ts';
+import { INPUT_REPAIRS } from './input-repairs.ts';
 import { REPAIRS, TESTED_ELSEWHERE } from './repairs.ts';
 
-const ROWS = [...REPAIRS, ...CHANGE_REPAIRS, ...DELIVERY_REPAIRS];
+const ROWS = [...REPAIRS, ...CHANGE_REPAIRS, ...INPUT_REPAIRS, ...DELIVERY_REPAIRS];
 
 const readUnwrapped = (file: string): string => readFileSync(path.join(root, file), 'utf8').replaceAll(/\s+/g, ' ');
 
 test('INV-3: every cause of an invoice has a row in repairs.ts, or names the test of its repair there', () => {
-  const tested = [...REPAIRS.flatMap(({ cause }) => cause ?? []), ...Object.keys(TESTED_ELSEWHERE)];
+  const tested = [
+    ...[...REPAIRS, ...INPUT_REPAIRS].flatMap(({ cause }) => cause ?? []),
+    ...Object.keys(TESTED_ELSEWHERE),
+  ];
   expect([...new Set(tested)].sort()).toEqual(INVOICE_CAUSES.toSorted());
 });
 

@@ -34,6 +34,8 @@ export class BilledSite extends Deployment {
   by = 'customer';
   /** The folder of the invoices. */
   invoices = 'invoices';
+  /** Adds the fields that the table's sender always has. */
+  complete: (event: Call) => object = (event) => event;
   #table: Record<string, unknown> = { id_field: 'event_id', require_id: true, revision: 0, totals: { usage: USAGE } };
 
   constructor(servers: Servers | null) {
@@ -72,7 +74,7 @@ export class BilledSite extends Deployment {
   }
 
   send(...events: object[]): Promise<{ duplicates: number }> {
-    return this.post('ingest', '/v1/ingest?table=calls', { body: events });
+    return this.post('ingest', '/v1/ingest?table=calls', { body: (events as Call[]).map(this.complete) });
   }
 
   import(events: readonly object[], ...options: string[]): Promise<Outcome> {

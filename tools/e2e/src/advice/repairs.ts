@@ -18,6 +18,7 @@ export interface Repair {
   /** A page of the manual, and words with which it gives the repair. Leave it out if `message` matches the fix. */
   readonly manual?: readonly [page: string, words: string];
   readonly store?: Store;
+  readonly isSplit?: boolean;
   /** Runs before the services start. */
   prepare?(site: BilledSite): unknown;
   /** Events that are sent before January is billed. They count only if `usage` has them too. */
@@ -54,8 +55,8 @@ export function call(id: string, month: number, cents: number, fields: object = 
 export const JANUARY: Call = call('january', 1, 1);
 export const FEBRUARY: Call = call('february', 2, 10);
 export const MARCH: Call = call('march', 3, 100);
-const EXTRA = call('extra', 2, 1000);
-const RESENT = { ...EXTRA, event_id: 'extra-2' };
+export const EXTRA: Call = call('extra', 2, 1000);
+export const RESENT: Call = { ...EXTRA, event_id: 'extra-2' };
 /** Other usage under the id of an earlier event, so it becomes a reject. */
 const REUSED = call('february', 2, 10_000, { customer: 'globex' });
 const MISTAKE = call('mistake', 2, 100_000, { model: 'large' });
@@ -64,7 +65,7 @@ const CORRECTED = call('mistake-2', 2, 1_000_000, { model: 'large' });
 
 const REPLACE_FLAWED = ['corrections.md', 'Send each whole event again, corrected and with a **new id**'] as const;
 
-function flawed(cause: string, title: string, flaw: object, message: RegExp): Repair {
+export function flawed(cause: string, title: string, flaw: object, message: RegExp): Repair {
   return {
     title,
     cause,
@@ -268,7 +269,7 @@ const OF_EVENTS: readonly Repair[] = [
   },
 ];
 
-const filteredBy = (where: object): object => ({ totals: { usage: { ...USAGE, where } } });
+export const filteredBy = (where: object): object => ({ totals: { usage: { ...USAGE, where } } });
 
 /** An export has `cell` for one of the `listed` values. Its second row is rightly left out, and causes no warning. */
 function misspelt(title: string, listed: readonly unknown[], cell: string, otherCell: string): Repair {
