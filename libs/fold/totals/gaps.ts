@@ -32,3 +32,8 @@ export function gapRecord(total: string, reason: GapReason | typeof KEPT, field:
 export function isGapOf(totals: readonly string[], { kind, id }: Pick<Document, 'kind' | 'id'>): boolean {
   return kind === GAPS.rule.name && totals.some((total) => id.startsWith(`[${JSON.stringify(total)},`));
 }
+
+/** Whether the document counts `unfiltered` events. 0.12.0 does not, so such a count may be too low until a rebuild. */
+export function countsUnfiltered({ kind, id }: Pick<Document, 'kind' | 'id'>): boolean {
+  return kind === GAPS.rule.name && id.includes(',"unfiltered",');
+}

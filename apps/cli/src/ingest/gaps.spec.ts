@@ -14,6 +14,6 @@ test('a dry run names an empty customer, an empty cell for null, and a missing f
   gaps.report();
   const printed = write.mock.calls.join('');
   write.mockRestore();
-  expect(printed).toMatch(/^f:2: warning: .*"customer" is empty.*\nf:3: note: .*"kind" is missing.*\nf:4: /);
+  expect(printed).toMatch(/^f:2: warning: .*"customer" is empty.*\nf:3: warning: .*"kind" is missing.*\nf:4: /);
   expect(printed).toMatch(/f:4: warning: .*"error" has another type.*\[null,""\].*\nfix these/);
 });

@@ -19,6 +19,26 @@ async function list({ stderr }: Printed, cause: string): Promise<Printed & { ids
   return { ...listed, ids: String(listed.stdout.match(/(?<="id":")[^"]+/g)) };
 }
 
+test("INV-3: the total's where leaves an event out in silence only if one of its values rules it out", async () => {
+  await site.define([usageTotal({ where: '{"type":"call","status":"ok","billable":"t"}' })]);
+  const events = [
+    { id: 'billed' },
+    { id: 'renamed', status: undefined, state: 'ok' },
+    { id: 'empty', status: '' },
+    { id: 'boolean', billable: true },
+    { id: 'no', billable: false },
+    { id: 'login', type: 'login', status: undefined },
+  ];
+  await site.send(...events.map((event) => ({ time, type: 'call', status: 'ok', billable: 't', ...event })));
+  const failed = await site.bill(1);
+  expect(acceptOf(failed)).toBe('mistyped.billable=1,unfiltered.status=2');
+  expect(await list(failed, 'mistyped.billable')).toMatchObject({ ids: 'boolean' });
+  const stderr = expect.not.stringContaining('void');
+  expect(await list(failed, 'unfiltered.status')).toMatchObject({ ids: 'renamed,empty', stderr });
+  const saved = await site.bill(1, '--accept unfiltered.status,mistyped.billable=1');
+  expect(saved).toMatchObject({ code: 0, stdout: expect.stringContaining('acme,1,1') });
+});
+
 test.each(['min', 'max', 'latest'])(
   'INV-3: an amount of %s is in every event, unless it is declared',
   async (figure) => {
