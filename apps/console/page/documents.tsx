@@ -7,6 +7,7 @@ import { type Document, documentsOf, stampOf, useDocuments } from './folded.ts';
 import { Json } from './json.tsx';
 import { topicOf } from './names.ts';
 import { firstRow, Pager } from './pager.tsx';
+import { FailedKeys, useProjections } from './projections.tsx';
 import { route, useChanging, useLoad } from './state.ts';
 import { count, counted, jsonText, membersOf, typeOf, visible } from './text.ts';
 import { Card, type Column, Link, Loaded, Table, Text, Warning } from './widgets.tsx';
@@ -23,7 +24,8 @@ export function Documents({ stream, chosen }: { stream: string; chosen: string |
     () => stampOf(stream),
     () => get<Kinds>('fold-worker', path`/v1/streams/${stream}/documents`),
   );
-  const kinds = listed.value?.kinds ?? [];
+  const projections = useProjections(stream);
+  const kinds = listed.value ? [...listed.value.kinds, ...projections] : [];
   const kindUrl = (kind: string) => path`#/streams/${stream}/documents/${kind}`;
   const first = kinds.find((kind) => kind === topicOf(stream)?.table) ?? kinds[0];
   // The address that is shared must name the kind.
@@ -49,21 +51,24 @@ export function Documents({ stream, chosen }: { stream: string; chosen: string |
           </a>
         ))}
       </nav>
-      <Kind key={chosen} stream={stream} kind={chosen} />
+      {projections.includes(chosen) && <FailedKeys stream={stream} kind={chosen} />}
+      <Kind key={chosen} stream={stream} kind={chosen} skipsFailed={projections.includes(chosen)} />
     </>
   );
 }
 
 /** A text that begins with a brace is a filter, which the fold-worker applies. Any other is searched for here. */
-function Kind({ stream, kind }: { stream: string; kind: string }) {
+function Kind({ stream, kind, skipsFailed }: { stream: string; kind: string; skipsFailed: boolean }) {
   const { query } = route();
   const [text, after] = [(query.get('q') ?? '').trim(), query.get('after')];
   const isFilter = text.startsWith('{');
-  const source = documentsOf(stream, kind, isFilter ? text : null);
+  // Failed keys are skipped only while the page shows them.
+  const failed = skipsFailed ? 'skip' : null;
+  const source = documentsOf(stream, kind, { where: isFilter ? text : null, failed });
   const wanted = isFilter ? '' : text.toLowerCase();
   const matches: Matches =
     wanted === '' ? null : ({ id, fields }) => `${id}\n${jsonText(fields)}`.toLowerCase().includes(wanted);
-  const key = jsonText([text, after]);
+  const key = jsonText([text, after, failed]);
   const load = async () => {
     const searching = search(source, after, matches, READ_AT_ONCE);
     if (matches === null) return searching;
@@ -102,8 +107,8 @@ function Kind({ stream, kind }: { stream: string; kind: string }) {
 
 const fetchIfExists = (stream: string, kind: string, id: string): Promise<Document | null> =>
   get<Document>('fold-worker', path`/v1/streams/${stream}/documents/${kind}/${id}`).catch((refusal: Refusal) =>
-    // A text that is too long for an id gets a 400.
-    refusal.status === 404 || refusal.status === 400 ? null : Promise.reject(refusal),
+    // A text that is too long for an id gets a 400, and a failed key a 409.
+    [400, 404, 409].includes(refusal.status) ? null : Promise.reject(refusal),
   );
 
 const isWhole = ({ next }: Found<Document>): boolean => next === null && !route().query.has('after');

@@ -57,8 +57,8 @@ function useList<Item>(source: List<Item> | null): Loading<Page<Item>> {
 }
 
 /** The page does not list the relay's heads, so it cannot compare watermarks with them. */
-function factsOf({ stream, parked }: StreamRow): StreamFacts {
-  return { stream, parked: Number(parked), folded_through: null, lag: null };
+function factsOf({ stream, parked, failed }: StreamRow): StreamFacts {
+  return { stream, parked: Number(parked), failed, folded_through: null, lag: null };
 }
 
 function Lines({ label, tone, lines }: { label: string; tone: string; lines: readonly string[] }) {

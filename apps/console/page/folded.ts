@@ -1,11 +1,11 @@
 import type { FoldedDocument, Watermark } from '@tidemark/wire/responses';
-import { type Found, type List, get, list, path } from './api.ts';
+import { type Found, type List, get, list, path, type Query } from './api.ts';
 import { type Loading, paced, useChanging } from './state.ts';
 
 export type Document = FoldedDocument;
 
-export const documentsOf = (stream: string, kind: string, where: string | null = null): List<Document> =>
-  list<Document>('fold-worker', path`/v1/streams/${stream}/documents/${kind}`, 'documents', 'id', { where });
+export const documentsOf = (stream: string, kind: string, query: Query = {}): List<Document> =>
+  list<Document>('fold-worker', path`/v1/streams/${stream}/documents/${kind}`, 'documents', 'id', query);
 
 const AGE_MS_MAX = 15_000;
 

@@ -3,7 +3,7 @@ import { Search } from './filters.tsx';
 import { route, useLoad, useRight } from './state.ts';
 import { type Progress, type StreamRow, parkedText, streamsOf } from './summary.ts';
 import { count, counted, duration } from './text.ts';
-import { Badge, Card, type Column, Go, Heading, Link, Listing, Loaded } from './widgets.tsx';
+import { Badge, Card, type Column, Go, Heading, Link, Listing, Loaded, Text } from './widgets.tsx';
 
 export const STREAM_COLUMNS: readonly Column<StreamRow>[] = [
   ['Stream', ({ stream }) => <Link to={path`#/streams/${stream}`} text={stream} />],
@@ -14,7 +14,17 @@ export const STREAM_COLUMNS: readonly Column<StreamRow>[] = [
   ['State', (row) => <State {...row} />, 'short'],
 ];
 
-function State({ holes, oldest_hole_ms: holeMs, lag_ops: lag, build, parked, not_folded: notFolded }: StreamRow) {
+function State(row: StreamRow) {
+  const {
+    stream,
+    holes,
+    oldest_hole_ms: holeMs,
+    lag_ops: lag,
+    build,
+    parked,
+    not_folded: notFolded,
+    failed = [],
+  } = row;
   const badges = [
     holeMs !== null && (
       <Badge tone="bad">
@@ -22,6 +32,11 @@ function State({ holes, oldest_hole_ms: holeMs, lag_ops: lag, build, parked, not
       </Badge>
     ),
     parked > 0n && <Badge tone="bad">{parkedText(parked)} parked</Badge>,
+    ...failed.map((kind) => (
+      <a class="badge bad" href={path`#/streams/${stream}/documents/${kind}`}>
+        <Text of={kind} max={20} /> failed
+      </a>
+    )),
     notFolded > 0n && <Badge tone="warn">{count(notFolded)} without a reducer</Badge>,
     build !== null && <Badge tone="warn">rebuilding</Badge>,
     lag > 0n && holeMs === null && <Badge tone="warn">behind</Badge>,

@@ -8,6 +8,7 @@ import type { TotalRule } from './groups.ts';
 import { WithHealth } from './health.tsx';
 import { Json } from './json.tsx';
 import { streamOf } from './names.ts';
+import { FailedKeys, useProjections } from './projections.tsx';
 import { Rejects, RejectsBadge } from './rejects.tsx';
 import { DEFAULT_TENANT, type Loading, Session, useLoad, useRight, useTenants } from './state.ts';
 import { count, duration, jsonText, membersOf, parseJson, typeOf } from './text.ts';
@@ -87,6 +88,7 @@ export function OneTable({ tenant, name }: { tenant: string; name: string }) {
   const stream = streamOf(tenant, name);
   const tables = useTables(tenant);
   const mayRead = useRight('read', tenant, stream);
+  const projections = useProjections(stream);
   // The form keeps its draft and its result while ingest does not respond.
   const known = useRef(tables.value);
   known.current = tables.value ?? known.current;
@@ -104,6 +106,11 @@ export function OneTable({ tenant, name }: { tenant: string; name: string }) {
                 Records
               </a>
             )}
+            {projections.map((kind) => (
+              <a class="button" href={path`#/streams/${stream}/documents/${kind}`}>
+                Projection <Text of={kind} />
+              </a>
+            ))}
             <a class="button" href={path`#/streams/${stream}/ops`}>
               Ops
             </a>
@@ -112,6 +119,9 @@ export function OneTable({ tenant, name }: { tenant: string; name: string }) {
       </div>
       {mayRead && <Rejects tenant={tenant} table={name} />}
       {mayRead && <Warnings of={{ stream, outside: 1 }} />}
+      {projections.map((kind) => (
+        <FailedKeys key={kind} stream={stream} kind={kind} />
+      ))}
       <WithHealth stream={stream}>
         <Loaded of={tables}>
           {() => !table && <p class="empty">This tenant has no such table that you may use.</p>}
