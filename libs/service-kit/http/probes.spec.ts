@@ -76,6 +76,18 @@ describe('health', () => {
     expect(await answer).toEqual({ status: 503, body, headers });
   });
 
+  test('FLD-12: a service whose stores are healthy is not ready while it is held', async () => {
+    const time = new ManualTime();
+    const hold = jest.fn().mockResolvedValueOnce('rebuilding').mockResolvedValue(null);
+    const options = { checks: {}, clock: time, sleeper: time, log: { warn() {} }, report() {}, warnings: () => [] };
+    const readiness = new Readiness({ ...options, graceMs: 60_000, hold });
+    const body = '{"status":"not ready","checks":{"start":"rebuilding"}}';
+    expect([await readiness.answer(), (await readiness.answer()).status]).toEqual([
+      { status: 503, body, headers },
+      200,
+    ]);
+  });
+
   test('warnings do not change the status', async () => {
     const ready = await startReadiness({ store: async () => {} }).readiness.answer();
     expect(ready).toEqual({ status: 200, body: '{"status":"ok","checks":{"store":"ok"}}' });

@@ -27,7 +27,7 @@ const RENEW = `
       SELECT worker FROM view_workers WHERE worker <> $1 AND listed_until < now() - interval '1 minute'
       FOR UPDATE SKIP LOCKED)
   )
-  SELECT worker, busy_streams, busy_ops FROM view_workers WHERE worker <> $1 AND team = $2 AND listed_until > now()`;
+  SELECT worker, team, busy_streams, busy_ops FROM view_workers WHERE worker <> $1 AND listed_until > now()`;
 
 /** Null, after a warning: the table cannot be created. */
 export async function openRoster(
@@ -42,10 +42,12 @@ export async function openRoster(
   return {
     async renew({ worker, team, busy }, forMs) {
       const values = [worker, team, busy.streams, busy.ops, forMs];
-      const [rows] = await connection.write<[string, bigint, bigint]>([{ text: RENEW, values }], { sync: 'never' });
-      return rows!.map(([other, streams, ops]): RosterEntry => ({
+      const [rows] = await connection.write<[string, string, bigint, bigint]>([{ text: RENEW, values }], {
+        sync: 'never',
+      });
+      return rows!.map(([other, otherTeam, streams, ops]): RosterEntry => ({
         worker: other,
-        team,
+        team: otherTeam,
         busy: { streams: Number(streams), ops },
       }));
     },

@@ -14,7 +14,7 @@ export class MemoryRoster implements Roster {
     const nowMs = this.#clock.now();
     this.#listed.set(entry.worker, { entry, untilMs: nowMs + forMs });
     const alive = [...this.#listed.values()].filter(({ untilMs }) => untilMs > nowMs).map((listing) => listing.entry);
-    return alive.filter(({ worker, team }) => worker !== entry.worker && team === entry.team);
+    return alive.filter(({ worker }) => worker !== entry.worker);
   }
 
   async leave(worker: string): Promise<void> {
