@@ -1,6 +1,6 @@
 import { type SenderSettings, isSigned } from '@tidemark/tables';
 import { type IngestResponse, refuse } from '../response.ts';
-import { EVERYTHING, type Permit, type IngestCaller, permitOf } from '../permission.ts';
+import { EVERYTHING, type Permit, type IngestCaller, permitFor } from '../permission.ts';
 import { type TableSettings, type Tables, grantRefusal, lookupRefusal } from '../tables.ts';
 import type { Headers } from './headers.ts';
 import { type BadSignature, type Signature, readSignature, signedAs } from './signatures.ts';
@@ -73,7 +73,7 @@ export function admitSender(head: SenderHead, tables: Tables): AdmittedSender | 
   // Proxies log URLs, so only the format whose specification demands it takes a token there.
   if (head.sender !== undefined && head.hasQueryToken && sender.format !== 'cloudevents')
     return refusal(401, 'only a cloudevents table takes access_token: send the token in the header Authorization');
-  const permit = permitOf(table.grants, head.sender ?? null);
+  const permit = permitFor(table, head.sender ?? null);
   if (permit === null) return refusal(...grantRefusal(table));
   return { kind: 'admitted', tenant, table, sender, permit, signature: null };
 }

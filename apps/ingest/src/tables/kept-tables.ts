@@ -3,7 +3,7 @@ import type { RecordSchema, TableSettings } from '@tidemark/ingest';
 import { searchBrokenJson } from '@tidemark/kernel';
 import { type TableFile, type TenantFiles, tableFileName, withKeys } from '@tidemark/tables/files';
 
-export type KeptTable = TableFile<RecordSchema> & Pick<TableSettings, 'hasWithdrawnGrants'>;
+export type KeptTable = TableFile<RecordSchema> & Pick<TableSettings, 'withdrawnRoles'>;
 
 const GRANTS = '"grants"';
 
@@ -15,10 +15,12 @@ export function keptTable(table: KeptTable, valid: TenantFiles, files: TenantFil
   if (before === null || now === null || now === before) return kept;
   const has = searchBrokenJson(now);
   // The first grants of a table shut out all other roles.
-  if (table.grants === null) return has(GRANTS) ? { ...kept, grants: [], hasWithdrawnGrants: true } : kept;
+  if (table.grants === null) return has(GRANTS) ? { ...kept, grants: [], withdrawnRoles: [] } : kept;
   const { grants: written } = JSON.parse(before) as { grants: Record<string, unknown> };
-  const grants = table.grants.filter(({ role }) => has(`${JSON.stringify(role)}:${JSON.stringify(written[role])}`));
-  return grants.length === table.grants.length ? kept : { ...kept, grants, hasWithdrawnGrants: true };
+  const hasMember = (name: string, value: unknown) => has(`${JSON.stringify(name)}:${JSON.stringify(value)}`);
+  if (hasMember('grants', written)) return kept;
+  const roles = table.grants.map(({ role }) => role);
+  return { ...kept, withdrawnRoles: roles.filter((role) => !hasMember(role, written[role])) };
 }
 
 /** Returns an empty text if the file is gone, and null if it cannot be read. */
