@@ -13,6 +13,7 @@ export class QueuesController {
   async describe(@Param('tenant') tenant: string): Promise<QueuePosition> {
     const position = await queuePositionOf(this.stores.broker, tenant);
     if (position === null) throw new Fault('not_found', `tenant ${tenant} has no queue`);
+    if (position === undefined) throw new Fault('unavailable', `the queue of tenant ${tenant} has no leader`);
     return position;
   }
 }
