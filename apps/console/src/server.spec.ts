@@ -140,6 +140,16 @@ test("warnings are searched with the caller's token, and a refusal is a warning 
   expect((await ask(api('/warnings?stream=notes&outside=1', 'console'))).status).toBe(404);
 });
 
+test('a token that may only query gets no warning for a log that was once restored', async () => {
+  const { ask } = await start({}, ({ url }) =>
+    url!.includes('/totals/')
+      ? json('{"rows":[],"more":false,"undated":0,"folded_through":1799000000000001}')
+      : { status: 403, body: '{"error":"forbidden"}' },
+  );
+  const { body } = await ask(api('/warnings?stream=0.calls&total=usage', 'console'));
+  expect(JSON.parse(body)).toEqual({ warnings: [] });
+});
+
 test('requests above the limit are refused at once, and open ones are answered before the console closes', async () => {
   const [full, slow] = [Promise.withResolvers<void>(), Promise.withResolvers<HttpResponse>()];
   let count = 0;

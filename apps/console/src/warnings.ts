@@ -71,7 +71,8 @@ async function* findWarnings(get: Getters, subject: Subject): AsyncGenerator<War
     const body = await get.fold<QueryResponse<bigint>>(route);
     yield* warningsIn({ rows: [], body, warning: null });
     const fetchEnds = (part: string) => get.relay<StreamEnds>(`/v1/streams/${segment(part)}/head`);
-    yield* await findForeignViews({ relay: { fetchEnds } }, stream, body);
+    // The permission query does not include the head of the log.
+    yield* (await unless(403, findForeignViews({ relay: { fetchEnds } }, stream, body))) ?? [];
     concerns = new Concerns(body.scope, body.cutoff, query['where']);
   }
   if (subject.looksOutside) yield* findOutside(get, subject, concerns);
