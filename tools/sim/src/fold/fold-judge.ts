@@ -5,6 +5,7 @@ import type { Op } from '@tidemark/wire';
 import { itemOp } from '../checkers/stored-op.ts';
 import type { SimDynamo } from '../dynamo/sim-dynamo.ts';
 import { fullFold, shownDocuments } from './full-fold.ts';
+import { FOLLOWER, SOURCE, problemOfStates, statesRevisionOf } from './sim-projections.ts';
 import { admitsLateOps, problemOfTotals, totalsRevisionOf } from './sim-totals.ts';
 import { POISON_KIND } from './sim-views.ts';
 
@@ -33,6 +34,8 @@ interface TrueStream {
   readonly verified: Set<bigint>;
   /** The revision of the shown totals if they have every op, and otherwise null. */
   exactRevision: number | null;
+  /** The same for the shown states, which must also not have paused. */
+  exactStatesRevision: number | null;
   /** Missing seqs that a mark passed, and whether it said that it skipped them. */
   readonly passed: Map<bigint, 'proved' | 'skipped'>;
 }
@@ -107,6 +110,10 @@ export class FoldJudge {
     return this.#of(stream).exactRevision === revision;
   }
 
+  hasExactStates(stream: string, revision: number): boolean {
+    return this.#of(stream).exactStatesRevision === revision;
+  }
+
   /** Whether the stream is folded into an epoch that has no totals at all. */
   lacksTotals(stream: string): boolean {
     const { through, totalsRevision } = this.#of(stream);
@@ -130,7 +137,10 @@ export class FoldJudge {
     if (start < truth.erased) this.wrong(`ERA-1: epoch ${mark.epoch} of ${stream} is from before an erasure`);
     if (start > 0n) await this.#judgeRows(stream, start);
     // Until its erasure is done, an epoch may have any of the erased ops.
-    if (start >= truth.floor) await this.#judgeTotals(stream, truth, mark);
+    if (start >= truth.floor) {
+      await this.#judgeTotals(stream, truth, mark);
+      await this.#judgeStates(stream, truth, mark);
+    }
     if (mark.epoch === truth.epoch && mark.version === truth.version) return;
     await this.#judge(stream, truth, mark);
   }
@@ -157,6 +167,7 @@ export class FoldJudge {
       for (const seq of truth.ops.keys()) if (seq <= floor) truth.ops.delete(seq);
       truth.floor = floor;
       truth.exactRevision = null;
+      truth.exactStatesRevision = null;
     }
     truth.counter = counter;
     this.#missThrough(truth, counter);
@@ -176,6 +187,7 @@ export class FoldJudge {
     truth.ops.set(seq, op);
     truth.everStored.set(seq, op);
     truth.exactRevision = null;
+    truth.exactStatesRevision = null;
     truth.missingSinceMs.delete(seq);
     this.#missThrough(truth, seq - 1n);
   }
@@ -202,7 +214,7 @@ export class FoldJudge {
   }
 
   async #judgeRows(stream: string, start: bigint): Promise<void> {
-    for (const kind of ['doc', 'per_customer']) {
+    for (const kind of ['doc', 'per_customer', SOURCE, FOLLOWER]) {
       const { documents } = await this.#options.views.documents(stream, kind, null, 1000);
       for (const { id, fields } of documents) {
         const members = [...fields.values()].flatMap((field) => [...field.members.values()]);
@@ -220,6 +232,15 @@ export class FoldJudge {
     truth.exactRevision = problem === null ? revision : null;
     if (problem !== null && !admitsLateOps(mark, truth.ops))
       this.wrong(`TOT-1: ${stream}, epoch ${mark.epoch}: ${problem}`);
+  }
+
+  async #judgeStates(stream: string, truth: TrueStream, mark: StoredMark): Promise<void> {
+    const revision = statesRevisionOf(mark);
+    const { views, voids } = this.#options;
+    const problem = revision < 0 ? null : await problemOfStates(views, stream, mark, truth.ops, voids);
+    truth.exactStatesRevision = problem === null && mark.notes?.pausedAt === undefined ? revision : null;
+    if (problem !== null && !admitsLateOps(mark, truth.ops))
+      this.wrong(`PRJ-1: ${stream}, epoch ${mark.epoch}: ${problem}`);
   }
 
   async #judgeSeq(stream: string, truth: TrueStream, seq: bigint, look: Look): Promise<void> {
@@ -269,6 +290,7 @@ export class FoldJudge {
       through: 0n,
       verified: new Set(),
       exactRevision: null,
+      exactStatesRevision: null,
       passed: new Map(),
     };
     this.#streams.set(stream, truth);

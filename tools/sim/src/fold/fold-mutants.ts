@@ -1,11 +1,12 @@
 import type { FeedBatch } from '@tidemark/feed';
 import type { FoldRules } from '@tidemark/tables';
-import type { Revisions, StoredMark, Views, WatermarkState } from '@tidemark/views';
+import type { Revisions, StoredMark, ViewChange, Views, WatermarkState } from '@tidemark/views';
 import { rewriting } from '../mutants/rewriting.ts';
 import type { SimProcess } from '../scheduler/sim-process.ts';
 import type { Wrap } from '../world.ts';
 import type { WorkerParts } from './fold-host.ts';
 import type { FoldMutant } from './fold-world.ts';
+import { FOLLOWER, SOURCE } from './sim-projections.ts';
 
 /** A fold that is wrong in one way, the case in which it must be caught, and what the judges say. */
 export interface CaughtMutant extends FoldMutant {
@@ -132,10 +133,11 @@ export const FOLD_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
   'trimmed = skip': { wrapTables: forgetful, caughtIn: 'fold-outage', caught: /wedged: .* is never folded/ },
 };
 
-/** Every total seems to have counted nothing of the next page. */
-function blindToSeqs(parts: WorkerParts): WorkerParts {
+/** Every total, or only this kind, seems to have counted nothing of the next page. */
+function blindToSeqs(parts: WorkerParts, only?: string): WorkerParts {
   const { views } = parts;
   const registers: Views['registers'] = async (...asked) => {
+    if (only !== undefined && asked[2] !== only) return views.registers(...asked);
     const found = [...(await views.registers(...asked))];
     return new Map(found.map(([id, { value, version }]) => [id, { value, version: { ...version, seq: 0n } }]));
   };
@@ -164,5 +166,43 @@ export const TOTALS_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
       return proxied(views, { apply });
     },
   },
-  'seq of a total unchecked': { meddle: blindToSeqs, caughtIn: 'fold-totals', caught: /TOT-1/ },
+  'seq of a total unchecked': { meddle: (parts) => blindToSeqs(parts), caughtIn: 'fold-totals', caught: /TOT-1/ },
+};
+
+/** The changes of this kind are held back until the worker has stored something else. */
+const storingLast =
+  (kind: string) =>
+  (parts: WorkerParts): WorkerParts => {
+    const { views } = parts;
+    const held = new Map<string, ViewChange[]>();
+    const apply: Views['apply'] = async (stream, epoch, changes) => {
+      const name = `${stream} ${epoch}`;
+      const earlier = held.get(name) ?? [];
+      if (changes.every((change) => change.kind === kind)) return void held.set(name, [...earlier, ...changes]);
+      held.delete(name);
+      await views.apply(stream, epoch, changes);
+      if (earlier.length > 0) await views.apply(stream, epoch, earlier);
+    };
+    return { ...parts, views: proxied(views, { apply }) };
+  };
+
+export const STATES_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
+  'seq of a state unchecked': {
+    meddle: (parts) => blindToSeqs(parts, SOURCE),
+    caughtIn: 'fold-states',
+    caught: /PRJ-1: .* trip c\d is/,
+    firstSeed: 8,
+  },
+  'follower stored after its source': {
+    meddle: storingLast(FOLLOWER),
+    caughtIn: 'fold-states',
+    caught: /PRJ-1: .* stop \d is/,
+    firstSeed: 5,
+  },
+  'failure stored after its key is hidden': {
+    meddle: storingLast(`(failed) ${SOURCE}`),
+    caughtIn: 'fold-states',
+    caught: /PRJ-1: .* trip c6 is undefined/,
+    firstSeed: 5,
+  },
 };

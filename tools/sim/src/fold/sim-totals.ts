@@ -4,7 +4,7 @@ import { type Op, memberField } from '@tidemark/wire';
 import type { Choices } from '../scheduler/choices.ts';
 import { anOp } from '../some-op.ts';
 
-const TABLE = 'rides';
+export const TABLE = 'rides';
 const CUSTOMERS = 7;
 const VOIDED = 'c0';
 const VOID: VoidRule = { where: `{"customer":"${VOIDED}"}`, arrivedFrom: null, arrivedTo: '2027-01-01T00:00:00.000Z' };
@@ -31,6 +31,7 @@ export function simTables(streams: readonly string[], revision: number, voids: b
     table: TABLE,
     revision,
     indexed: [],
+    ordered: true,
     totals,
     ...(voids && revision > 0 && { void: [VOID] }),
   };
@@ -46,7 +47,7 @@ export function totalsRevisionOf({ revisions }: StoredMark): number {
   return revisions.totals?.revision ?? -1;
 }
 
-interface Ride {
+export interface Ride {
   readonly seq: bigint;
   readonly customer: string;
   readonly cents: number;
@@ -63,8 +64,7 @@ export async function problemOfTotals(
   ops: ReadonlyMap<bigint, Op>,
   voids: boolean,
 ): Promise<string | null> {
-  const all = [...ops].flatMap(([seq, op]) => (op.domain === 'event' ? [rideOf(seq, op)] : []));
-  const rides = voids && totalsRevisionOf(mark) > 0 ? all.filter(({ customer }) => customer !== VOIDED) : all;
+  const rides = countedRides(ops, mark, voids);
   const totals = [
     {
       kind: 'per_customer',
@@ -86,6 +86,12 @@ export async function problemOfTotals(
     }
   }
   return null;
+}
+
+/** Returns the rides that the epoch has not voided. */
+export function countedRides(ops: ReadonlyMap<bigint, Op>, mark: StoredMark, voids: boolean): Ride[] {
+  const all = [...ops].flatMap(([seq, op]) => (op.domain === 'event' ? [rideOf(seq, op)] : []));
+  return voids && totalsRevisionOf(mark) > 0 ? all.filter(({ customer }) => customer !== VOIDED) : all;
 }
 
 /** Whether the mark itself says that its totals may lack an op which came late. */

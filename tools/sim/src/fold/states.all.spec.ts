@@ -1,0 +1,40 @@
+import { STATES_MUTANTS } from './fold-mutants.ts';
+import { FOLD_CASES, type FoldCase } from './fold-plan.ts';
+import { addFoldCounts, noFoldCounts, runFoldSeeds } from './fold-seeds.ts';
+
+/** Work is bounded by events. */
+const HANG_MS = 600_000;
+
+/** Seeds that once failed belong here. */
+const SEEDS: Readonly<Record<string, readonly number[]>> = {
+  'fold-states': [1, 5, 8],
+  'fold-states-late': [2],
+  'fold-states-erased': [1, 2],
+};
+
+const caseOf = (name: string) => FOLD_CASES.find((one) => one.name === name) as FoldCase;
+
+test(
+  'PRJ-1, PRJ-3: through a fixed set of storms no state was ever wrong, and all end exact',
+  async () => {
+    const counts = noFoldCounts();
+    for (const [name, seeds] of Object.entries(SEEDS)) {
+      const { failures, anomalies } = await runFoldSeeds(caseOf(name), seeds);
+      expect(failures).toEqual([]);
+      addFoldCounts(counts, anomalies);
+    }
+    const { crash, pause, upgrade, late, burned, erasure } = counts;
+    const met = { crash, pause, upgrade, late, burned, erasure };
+    expect(Object.entries(met).filter(([, count]) => count === 0)).toEqual([]);
+  },
+  HANG_MS,
+);
+
+test.each(Object.entries(STATES_MUTANTS))(
+  'PRJ-1: the judge catches this mutant: %s',
+  async (_name, { caughtIn, caught, firstSeed = 1, ...mutant }) => {
+    const { failures } = await runFoldSeeds(caseOf(caughtIn), [firstSeed], { mutant });
+    expect(failures.map(({ what }) => what).join('\n')).toMatch(caught);
+  },
+  HANG_MS,
+);
