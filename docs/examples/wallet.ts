@@ -1,31 +1,18 @@
-import type { Reducer } from 'tidemark/projection';
+import type { DomainProjection, Int64 } from 'tidemark/projection';
 
-/** `op_type` "pay", `target_id` the payer, `field` the payee, `value` the amount in cents. */
-const wallet: Reducer = {
+/** `op_type` "pay", `target_id` the payer, `field` the payee, `value` the amount in cents. Other ops move no money. */
+const account: DomainProjection<{ balance: Int64 }, Int64> = {
+  kind: 'account',
   domain: 'wallet',
-  revision: 0,
-  kinds: ['account'],
-  reduce({ seq, op }) {
-    if (op.targetKind !== 'account' || op.opType !== 'pay') return { kind: 'not_folded' };
-    if (!/^[1-9]\d{0,14}$/.test(op.value ?? ''))
-      return { kind: 'refused', reason: 'the amount is not a number of cents' };
-    if (op.targetId === op.field) return { kind: 'refused', reason: 'payer and payee are the same account' };
-    const version = { rank: 0n, lamport: op.lamport, site: op.site, seq };
-    // One member of the counter per op: folding the op again writes the same member, so nothing is counted twice.
-    const share = (id: string, value: string) =>
-      ({
-        effect: 'register',
-        kind: 'account',
-        id,
-        field: 'balance',
-        shape: 'counter',
-        member: op.opId,
-        value,
-        rule: 'lower',
-        version,
-      }) as const;
-    return { kind: 'folded', changes: [share(op.targetId, `-${op.value}`), share(op.field, `${op.value}`)] };
+  revision: 1,
+  key({ op }) {
+    const isPayment = op.opType === 'pay' && /^[1-9]\d*$/.test(op.value ?? '') && op.targetId !== op.field;
+    return isPayment ? [op.targetId, op.field] : null;
+  },
+  fold(state, { op, data }, id) {
+    const cents = id === op.field ? BigInt(data) : -BigInt(data);
+    return { balance: BigInt(state?.balance ?? 0) + cents };
   },
 };
 
-export default { reducers: [wallet] };
+export default { projections: [account] };

@@ -5,6 +5,7 @@ import { MemoryViews } from '@tidemark/views/testing';
 import type { Op } from '@tidemark/wire';
 import * as fc from 'fast-check';
 import { NO_REVISIONS } from '@tidemark/views';
+import { project } from '../projections/driver.ts';
 import { findDocument } from '../read/documents.ts';
 import { eventReducer } from './event-reducer.ts';
 import { Reducers } from './reducer.ts';
@@ -12,8 +13,12 @@ import { emptyWatermark } from '../watermark/watermark.ts';
 import type { LoadedReducers } from './compile.ts';
 import { loadReducers } from './load.ts';
 
+const exampleFile = (name: string): string => resolve(import.meta.dirname, '../../../docs/examples', name);
+
+const projectionsOf = async (name: string) => (await import(exampleFile(name))).default.projections;
+
 const example = (name: string): Promise<LoadedReducers> =>
-  loadReducers(resolve(import.meta.dirname, '../../../docs/examples', name), {
+  loadReducers(exampleFile(name), {
     readText: (file) => readFile(file, 'utf8'),
     importModule: async (file) => ({ exported: (await import(file)).default, digest: 'code' }),
   });
@@ -72,20 +77,19 @@ describe('docs/examples/shop.ts', () => {
 });
 
 describe('docs/examples/wallet.ts', () => {
-  it('FLD-1: counts each payment once in both accounts', async () => {
-    const pay = (from: string, to: string, value: string) =>
-      ({ domain: 'wallet', targetKind: 'account', opType: 'pay', targetId: from, field: to, value }) as const;
-    const ops = [pay('a', 'b', '500'), pay('b', 'a', '120')];
-    expect(await fieldsAfter(await example('wallet.ts'), 'account', 'a', ...ops)).toEqual({ balance: -380 });
-    expect(await fieldsAfter(await example('wallet.ts'), 'account', 'b', ...ops)).toEqual({ balance: 380 });
+  const payment = { opType: 'pay', targetId: 'a', field: 'b', value: '500' };
+  const fold = async (...ops: object[]) => project(await projectionsOf('wallet.ts'), ops).account;
+
+  it('PRJ-1: counts each payment in both accounts, with all its digits', async () => {
+    const back = { ...payment, targetId: 'b', field: 'a', value: '120' };
+    expect(await fold(payment, back)).toEqual({ a: { balance: -380 }, b: { balance: 380 } });
+    const large = { ...payment, value: '9007199254740993' };
+    expect(await fold(payment, large)).toMatchObject({ b: { balance: 9007199254741493n } });
   });
 
-  it('FLD-6: refuses what is no payment', async () => {
-    const { reducers } = await example('wallet.ts');
-    const payment = { domain: 'wallet', targetKind: 'account', opType: 'pay', targetId: 'a', field: 'b', value: '1' };
-    for (const wrong of [{ value: '-1' }, { value: null }, { value: '1.5' }, { field: 'a' }])
-      expect(new Reducers(reducers).reduce({ seq: 1n, op: anOp({ ...payment, ...wrong }) }).kind).toBe('refused');
-    expect(new Reducers(reducers).reduce({ seq: 1n, op: anOp({ ...payment, opType: 'x' }) }).kind).toBe('not_folded');
+  it('PRJ-1: moves no money for what is no payment', async () => {
+    const wrong = [{ value: '-1' }, { value: null }, { value: '1.5' }, { field: 'a' }, { opType: 'x' }];
+    expect(await fold(...wrong.map((change) => ({ ...payment, ...change })))).toEqual({});
   });
 });
 

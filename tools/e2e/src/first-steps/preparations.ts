@@ -1,8 +1,8 @@
 // What some guides expect their reader to have already.
-import { readFileSync, symlinkSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import path from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import { startS3 } from '@tidemark/tools-services';
+import { run, startS3 } from '@tidemark/tools-services';
 import { S3_BUCKET, S3_CREDENTIALS } from '@tidemark/tools-services/testing';
 import { duckDbEnv } from '../export/export-site.ts';
 import { onDemand } from '../testing/application.ts';
@@ -14,6 +14,7 @@ export const PREPARATIONS: Readonly<Record<string, Preparation>> = {
   'docs/handlers.md': expressAndStripe,
   'docs/operating/buckets.md': bucket,
   'docs/operating/migrating.md': logOfAnotherRelay,
+  'docs/projections.md': installedProjection,
   'docs/tutorial.md': checkoutAndVite,
 };
 
@@ -56,6 +57,16 @@ async function logOfAnotherRelay(folder: string): Promise<Prepared> {
   const log = new DatabaseSync(path.join(folder, 'ops.sqlite'));
   log.exec(OTHER_LOG);
   log.close();
+  return {};
+}
+
+/** Installs the part of the package that `tidemark/projection` needs. */
+async function installedProjection(folder: string): Promise<Prepared> {
+  const installed = path.join(folder, 'node_modules/tidemark');
+  mkdirSync(installed, { recursive: true });
+  copyFileSync(path.join(root, 'package.json'), path.join(installed, 'package.json'));
+  const script = `import('./tools/launcher/build-projection.mjs').then((build) => build.buildProjection(process.argv[1]))`;
+  await run(process.execPath, ['--eval', script, path.join(installed, 'dist/package/projection')], { cwd: root });
   return {};
 }
 
