@@ -1,7 +1,7 @@
 import { type SenderSettings, isSigned } from '@tidemark/tables';
 import { type IngestResponse, refuse } from '../response.ts';
 import { EVERYTHING, type Permit, type IngestCaller, permitFor } from '../permission.ts';
-import { type TableSettings, type Tables, grantRefusal, lookupRefusal } from '../tables.ts';
+import { NOT_LOADED, type TableSettings, type Tables, grantRefusal, lookupRefusal } from '../tables.ts';
 import type { Headers } from './headers.ts';
 import { type BadSignature, type Signature, readSignature, signedAs } from './signatures.ts';
 
@@ -58,6 +58,7 @@ export function admitSender(head: SenderHead, tables: Tables): AdmittedSender | 
   if (lookup.kind === 'invalid' || lookup.kind === 'no_queue') return refusal(...lookupRefusal(tenant, lookup.kind));
   const table = lookup.kind === 'served' ? lookup.tables.get(head.table) : undefined;
   const sender = table?.sender ?? null;
+  if (sender === null && lookup.kind === 'served' && lookup.isStale) return refusal(503, NOT_LOADED);
   if (table !== undefined && sender !== null && isSigned(sender.format)) {
     const signature = readSignature(sender.format, headers, head.receivedMs);
     if (signature.kind === 'bad') return refuseSignature(head, signature);
