@@ -1,5 +1,10 @@
 import type { ChangesOptions, ChangesPage as ExactPage, Deletions } from '../changes.ts';
-import { FoldClient as ExactClient, type Late, type ListOptions as ExactListOptions } from '../fold-client.ts';
+import {
+  FoldClient as ExactClient,
+  type FailureOptions,
+  type Late,
+  type ListOptions as ExactListOptions,
+} from '../fold-client.ts';
 import type { FoldedDocument as ExactDocument } from '../folded-document.ts';
 import { type Query, QUERY_OPTIONS, type QueryResult as ExactResult } from '../query.ts';
 import type { CallOptions, ConnectOptions } from '../service.ts';
@@ -19,14 +24,17 @@ export interface ReadOptions extends CallOptions {
   readonly minOp?: string | null;
 }
 
-export interface DocumentOptions extends ReadOptions {
+export type { FailedKey } from '../fold-client.ts';
+
+export interface DocumentOptions extends ReadOptions, FailureOptions {
   /** A writer whose next write is to win over what this read finds, also over a deletion. */
   readonly seenBy?: Pick<Writer, 'saw'>;
   /** Gets the response's warning. Without it, the null of a misspelt total looks like no usage. */
   readonly onWarning?: (warning: string) => void;
 }
 
-export interface ListOptions extends ReadOptions, Pick<ExactListOptions, 'after' | 'limit' | 'prefix' | 'where'> {}
+export interface ListOptions
+  extends ReadOptions, FailureOptions, Pick<ExactListOptions, 'after' | 'limit' | 'prefix' | 'where'> {}
 
 /** `Fields` is what you know about the fields; it is not checked. */
 export interface FoldedDocument<Fields = Record<string, unknown>> {
@@ -82,10 +90,10 @@ export class FoldClient {
     id: string,
     options: DocumentOptions = {},
   ): Promise<FoldedDocument<Fields> | null> {
-    const { seenBy, onWarning = () => {} } = only(options, 'minSeq minOp seenBy onWarning signal');
+    const { seenBy, onWarning = () => {}, onFailed } = only(options, 'minSeq minOp seenBy onWarning onFailed signal');
     const saw = (lamport: bigint) => seenBy?.saw([{ id, lamport: int64(lamport) }]);
     const found = await this.#folded(stream, options, (exact) =>
-      this.#exact.document(stream, kind, id, { ...exact, onDeleted: saw, onWarning }),
+      this.#exact.document(stream, kind, id, { ...exact, onDeleted: saw, onWarning, onFailed }),
     );
     if (found !== null) saw(found.lamport);
     return found === null ? null : plainDocument<Fields>(found);
@@ -100,7 +108,11 @@ export class FoldClient {
     kind: string,
     options: ListOptions = {},
   ): Promise<DocumentsPage<Fields>> {
-    const { minSeq: _seq, minOp: _op, ...list } = only(options, 'where prefix after limit minSeq minOp signal');
+    const {
+      minSeq: _seq,
+      minOp: _op,
+      ...list
+    } = only(options, 'where prefix after limit minSeq minOp onFailed signal');
     const page = await this.#folded(stream, options, (exact) =>
       this.#exact.documents(stream, kind, { ...list, ...exact }),
     );
@@ -139,10 +151,11 @@ export class FoldClient {
     { minSeq, minOp, signal }: ReadOptions,
     read: (options: CallOptions & { readonly minSeq?: bigint | 'head'; readonly minOp?: string }) => Promise<T | Late>,
   ): Promise<Exclude<T, Late>> {
-    const mark = minOp == null ? null : await this.#exact.waitForOp(stream, minOp, { signal });
-    const wanted = mark?.foldedThrough ?? (minSeq == null || minSeq === 'head' ? minSeq : bigintOf('minSeq', minSeq));
-    const wait = mark?.partitions ? { minOp: minOp! } : wanted != null && { minSeq: wanted };
+    const wanted = minSeq == null || minSeq === 'head' ? minSeq : bigintOf('minSeq', minSeq);
+    // The read names the op too, so that it is refused if the op was parked.
+    const wait = minOp != null ? { minOp } : wanted != null && { minSeq: wanted };
     for (;;) {
+      if (minOp != null) await this.#exact.waitForOp(stream, minOp, { signal });
       const found = await read({ signal, ...wait });
       if (found?.kind !== 'late') return found as Exclude<T, Late>;
     }

@@ -22,7 +22,15 @@ import { pointerTo } from './rows.ts';
 
 const WAIT_SECS = 25;
 const PAUSE_MS = 1000;
-const NO_PAGE = { documents: [], removed: [], next: null, foldedThrough: 0n, isSplit: true, warning: null };
+const NO_PAGE = {
+  documents: [],
+  removed: [],
+  next: null,
+  foldedThrough: 0n,
+  isSplit: true,
+  warning: null,
+  failures: [],
+};
 
 /**
  * Prints the documents, and then each one that changes, until `--limit` or a signal ends it. With `id`, only that

@@ -32,6 +32,8 @@ export interface ListedPage {
   /** The table has partitions, and `foldedThrough` covers only its old stream. */
   readonly isSplit: boolean;
   readonly warning: string | null;
+  /** A text for each failed key that the page has passed. */
+  readonly failures: readonly string[];
   /** This member and the next two are only set in a page of changes. */
   readonly removed: readonly string[];
   readonly isReset: boolean;
@@ -56,6 +58,7 @@ export function pageOf(api: Api, response: ApiResponse): ListedPage {
     next,
     foldedThrough: through instanceof JsonNumber ? BigInt(through.text) : 0n,
     warning: readWarningHeader(response.headers),
+    failures: failuresIn(members),
     isSplit: members.has('partitions'),
     removed: Array.isArray(removed) ? removed.map(String) : [],
     isReset: members.get('reset') === true,
@@ -72,11 +75,21 @@ export function pageOfOne(api: Api, response: ApiResponse): ListedPage {
     next: null,
     foldedThrough: through instanceof JsonNumber ? BigInt(through.text) : 0n,
     warning: readWarningHeader(response.headers),
+    failures: failuresIn(whole.members),
     isSplit: whole.members.has('partitions'),
     removed: [],
     isReset: false,
     isComplete: true,
   };
+}
+
+function failuresIn(page: JsonObject['members']): string[] {
+  const failed = page.get('failed');
+  return (Array.isArray(failed) ? failed : []).map((failure) => {
+    const [key, event, reason] = ['key', 'event', 'reason'].map((name) => (failure as JsonObject).members.get(name));
+    const subject = key === null ? 'any document may lack' : `the document ${JSON.stringify(key)} lacks`;
+    return `${subject} ${event === null ? 'an op' : JSON.stringify(event)}: ${String(reason)}`;
+  });
 }
 
 export function bodyOf(api: Api, response: ApiResponse): JsonObject {
