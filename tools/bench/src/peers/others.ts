@@ -19,7 +19,7 @@ import { Connection } from '../http/connection.ts';
 import { getJson, nodeServer, ownServer } from './processes.ts';
 import type { Event, SharedClient, System } from './system.ts';
 
-const PACKAGES = {
+export const PACKAGES = {
   '@durable-streams/server': '0.3.7',
   '@event-driven-io/emmett-postgresql': '0.42.0',
   '@redis/client': '6.4.0',
@@ -28,7 +28,7 @@ const PACKAGES = {
 const require = createRequire(import.meta.url);
 
 /** The main file of a package, which is installed once into the cache folder. No install script runs. */
-async function installed(name: keyof typeof PACKAGES): Promise<string> {
+export async function installed(name: keyof typeof PACKAGES): Promise<string> {
   const wanted = `${name}@${PACKAGES[name]}`;
   const folder = path.join(cacheFolder(process.env), 'peers', wanted.replace('/', '-'));
   const mark = path.join(folder, 'installed');

@@ -47,9 +47,9 @@ const streamOf = (tenant: number): string => `${tenant}.events`;
 export const STREAM = streamOf(0);
 
 const root = path.resolve(import.meta.dirname, '../../../..');
-const ADDRESSES = { ingest: 'INGEST_ADDR', relay: 'RELAY_ADDR', 'fold-worker': 'FOLD_ADDR' };
+export const ADDRESSES = { ingest: 'INGEST_ADDR', relay: 'RELAY_ADDR', 'fold-worker': 'FOLD_ADDR' };
 /** Room for a backlog of 10^6 events. */
-const QUEUE_BYTES = 2 ** 30;
+export const QUEUE_BYTES = 2 ** 30;
 const USAGE = readmeTotal('at', 'amount');
 const FOLDED_WITHIN_MS = 600_000;
 
@@ -229,7 +229,7 @@ function writeTables(tenants: Tenants, table: object): string {
 }
 
 /** Only then a service releases its leases, and Node writes a profile. */
-async function endCleanly(server: Server): Promise<void> {
+export async function endCleanly(server: Server): Promise<void> {
   if (server.pid !== undefined) process.kill(server.pid, 'SIGTERM');
   while (server.pid !== undefined) await sleep(20);
 }

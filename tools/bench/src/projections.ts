@@ -1,0 +1,173 @@
+// The events of orders, from their POST to a readable state, in Tidemark and in Emmett. Linux only.
+//
+// An order has ten events of about 130 bytes. Its state depends on their order, and every state is compared with what
+// the order's story implies. The systems take turns after a warm-up, and a ratio is the median of the turns' ratios.
+// The orders of a turn are mixed, except for Emmett as its docs advise, which then appends ten events at once. Each
+// system has its own Postgres with the same settings. Emmett neither deduplicates nor queues here.
+import { parseArgs } from 'node:util';
+import { median } from './measure/median.ts';
+import { figure, machineLine, printJson, printMarkdown } from './measure/report.ts';
+import { PACKAGES } from './peers/others.ts';
+import { EVENTS_PER_ORDER } from './projections/orders.ts';
+import { Deployment, Emmett, type OrderSystem, TidemarkTenant } from './projections/systems.ts';
+import { sendBatches, sendOrders, sendSingles, type Turn } from './projections/turns.ts';
+import { lastRelease, type Store, thisBuild, Tidemark } from './whole-path/systems.ts';
+import { inTurns } from './whole-path/turns.ts';
+import { peakBytesOf } from './whole-path/usage.ts';
+
+const HELP = `npm run bench -- projections [JOB...] [--quick] [--profile FOLDER]
+
+Without a job, all are run, which takes about four minutes on two cores.
+  emmett    on Postgres, beside Emmett: 100,000 events in batches, and then single events that are read at once
+  embedded  the same on the embedded stores, without Emmett
+  keys      a million keys, while the fold-worker's heap is limited to its cache and 100 MiB
+  totals    a table with a total and no projection, beside the last release
+
+  --quick           very few events, to see that it works
+  --profile FOLDER  the services write processor profiles there`;
+
+const FULL = { warmUp: 1000, orders: 2500, turns: 4, singles: 50, keys: 1_000_000, totals: 20_000 };
+const QUICK = { warmUp: 100, orders: 200, turns: 1, singles: 5, keys: 4000, totals: 2000 };
+const JOBS = { emmett, embedded, keys, totals };
+/** The table file of each tenant. Emmett keeps no document for each event. */
+const TABLES = {
+  '': { ordered: true },
+  ', not ordered': { ordered: false },
+  ', no documents of events': { ordered: true, documents: false },
+};
+const HEAP_MIB = 200;
+const KEY_STEPS = 4;
+/** So many keys are folded a second time, after the cache has dropped most of them. */
+const REVISITED_SHARE = 0.02;
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { quick: { type: 'boolean' }, profile: { type: 'string' }, help: { type: 'boolean' } },
+});
+if (values.help || positionals.some((word) => !(word in JOBS))) {
+  console.error(HELP);
+  process.exit(values.help ? 0 : 2);
+}
+const size = values.quick ? QUICK : FULL;
+console.log(machineLine());
+const build = await thisBuild(values.profile);
+const ratios = new Map<string, number>();
+for (const [name, job] of Object.entries(JOBS)) if (positionals.length === 0 || positionals.includes(name)) await job();
+printMarkdown(
+  ['Ratio', 'Measured'],
+  [...ratios].map(([name, ratio]) => [name, `${figure(ratio)} x`]),
+);
+printJson('projections', ratios, [...ratios.values()][0] ?? NaN);
+
+async function emmett(): Promise<void> {
+  await using ours = new Deployment();
+  await using advised = new Deployment();
+  await using batched = new Deployment();
+  const tenants = await startTenants(ours, 'postgres');
+  await advised.startEmmett('docs');
+  await batched.startEmmett('batch');
+  const name = `Emmett ${PACKAGES['@event-driven-io/emmett-postgresql']}`;
+  const asAdvised = new Emmett(`${name}, as its docs advise`, advised, 'docs');
+  const withSql = new Emmett(`${name}, batch SQL`, batched, 'batch');
+  const turns = await compare([...tenants, asAdvised, withSql]);
+  const [ordered, unordered, lean] = tenants;
+  for (const system of [ordered!, lean!]) {
+    ratios.set(`rate of ${system.name} / Emmett as advised (goal: 3 or more)`, timeRatio(turns, asAdvised, system));
+    ratios.set(`rate of ${system.name} / Emmett with SQL (goal: 0.6 or more)`, timeRatio(turns, withSql, system));
+  }
+  noteOrderCost(turns, ordered!, unordered!);
+}
+
+async function embedded(): Promise<void> {
+  await using ours = new Deployment();
+  const [ordered, unordered] = await startTenants(ours, 'embedded');
+  noteOrderCost(await compare([ordered!, unordered!]), ordered!, unordered!);
+}
+
+/** Returns a tenant for each of TABLES. */
+async function startTenants(deployment: Deployment, store: Store): Promise<OrderSystem[]> {
+  await deployment.startTidemark(build, store, Object.values(TABLES));
+  const name = store === 'postgres' ? 'Postgres' : 'SQLite';
+  return Object.keys(TABLES).map(
+    (variant, tenant) => new TidemarkTenant(`Tidemark on ${name}${variant}`, deployment, tenant),
+  );
+}
+
+type Turns = ReadonlyMap<OrderSystem, readonly Turn[]>;
+
+/** Times batches and single events, verifies all states, and prints the figures. */
+async function compare(systems: readonly OrderSystem[]): Promise<Turns> {
+  const turns = new Map(systems.map((system) => [system, [] as Turn[]]));
+  for (const system of systems) await sendOrders(system, size.warmUp);
+  for (let turn = 0; turn < size.turns; turn++) {
+    // The order alternates, because tenants share a store that grows.
+    const inTurn = turn % 2 === 0 ? systems : systems.toReversed();
+    for (const system of inTurn) turns.get(system)!.push(await sendOrders(system, size.orders));
+  }
+  const events = size.orders * EVENTS_PER_ORDER;
+  const rows: string[][] = [];
+  for (const [system, own] of turns) {
+    await sendSingles(system, Math.ceil(size.singles / 2));
+    const singlesMs = (await sendSingles(system, size.singles)).sort((a, b) => a - b);
+    await system.orders.verify(system.name, system.states());
+    const rate = median(own.map(({ readableMs }) => (1000 * events) / readableMs));
+    const processorUs = median(own.map((turn) => turn.processorUs / events));
+    const p95 = singlesMs[Math.floor(0.95 * singlesMs.length)];
+    rows.push([system.name, ...[rate, processorUs, median(singlesMs), p95].map(figure)]);
+  }
+  printMarkdown(['System', 'Events a second', 'CPU, µs', 'A single event, ms: median', 'p95'], rows);
+  return turns;
+}
+
+function timeRatio(turns: Turns, one: OrderSystem, other: OrderSystem, until: keyof Turn = 'readableMs'): number {
+  return median(turns.get(one)!.map((turn, nth) => turn[until] / turns.get(other)![nth]![until]));
+}
+
+function noteOrderCost(turns: Turns, ordered: OrderSystem, unordered: OrderSystem): void {
+  const name = `time to the responses of ${ordered.name}, ordered / not (goal: 1.2 or less)`;
+  ratios.set(name, timeRatio(turns, ordered, unordered, 'respondedMs'));
+}
+
+/** A worker that kept more than its cache would run out of memory, and the job would fail. */
+async function keys(): Promise<void> {
+  await using ours = new Deployment();
+  await ours.startTidemark(
+    build,
+    'embedded',
+    [{ ordered: true, documents: false }],
+    `--max-old-space-size=${HEAP_MIB}`,
+  );
+  const system = new TidemarkTenant('Tidemark on SQLite', ours, 0);
+  const rows: string[][] = [];
+  const revisited: string[] = [];
+  for (let step = 1; step <= KEY_STEPS; step++) {
+    const events = Array.from({ length: size.keys / KEY_STEPS }, () => system.orders.place());
+    revisited.push(...events.slice(0, events.length * REVISITED_SHARE).map(({ order }) => order));
+    const { readableMs } = await sendBatches(system, events);
+    const peakMib = peakBytesOf(ours.servers.get('fold-worker')!) / 2 ** 20;
+    rows.push([step * events.length, (1000 * events.length) / readableMs, peakMib].map(figure));
+  }
+  const payments = revisited.map((order) => system.orders.pay(order));
+  await sendBatches(system, payments);
+  await system.orders.verify(system.name, system.states());
+  printMarkdown(['Keys', 'Events a second', "The fold-worker's peak memory, MiB"], rows);
+}
+
+async function totals(): Promise<void> {
+  const systems = [
+    new Tidemark(build, 'embedded', 'random', false),
+    new Tidemark(await lastRelease(), 'embedded', 'random', false),
+  ];
+  try {
+    for (const system of systems) await system.start();
+    const load = { writers: 4, batch: 1000 };
+    await inTurns(systems, load, size.totals, size.totals);
+    const [now, before] = await inTurns(systems, load, size.totals * size.turns, size.totals);
+    for (const system of systems) await system.verify();
+    const workerUs = [now!, before!].map(({ usage }) => usage.get('fold-worker')!.processorUs);
+    ratios.set('time of totals / the last release (goal: 1.05 or less)', before!.rateOver(now!));
+    ratios.set("the fold-worker's CPU for totals / the last release", workerUs[0]! / workerUs[1]!);
+  } finally {
+    for (const system of systems) await system.stop();
+  }
+}
