@@ -19,7 +19,10 @@ function writeModule(site: CallsSite, name: string, { revision = 1, rate = '1', 
     return (state ?? 0) + RATE * data.seconds.valueOf();
   }`;
   const spent = `{ kind: 'spent', table: 'calls', revision: ${revision}, key: ({ data }) => data.customer, fold: ${fold} }`;
-  return site.write(`${name}/module.mjs`, `import { RATE } from './rate.mjs';\nexport default { projections: [${spent}] };`);
+  return site.write(
+    `${name}/module.mjs`,
+    `import { RATE } from './rate.mjs';\nexport default { projections: [${spent}] };`,
+  );
 }
 
 /** Posts one event, and returns its op id. */
@@ -54,12 +57,18 @@ test('PRJ-3: a failed key shows everywhere, and a void ends that, in a table wit
   expect(await site.get('fold-worker', '/readyz')).toMatchObject({ warnings: [like('spent of 0.calls has failed')] });
   expect(await (await site.fetch('fold-worker', '/metrics')).text()).toMatch(/^tidemark_fold_failed_projections.* 1$/m);
   expect((await site.run('status')).stdout.match(/spent of 0.calls has failed/g)).toHaveLength(1);
+  expect(await site.run('doctor')).toMatchObject({ code: 1, stdout: like('spent of 0.calls has failed') });
   expect(await site.tidemark('documents', '0.calls', '(failed) spent')).toContain('TypeError');
+  expect(await site.run('documents', '0.calls', 'spent')).toMatchObject({ code: 1, stderr: like('"c1"') });
+  const skipping = await site.run('documents', '0.calls', 'spent', '--skip-failed');
+  expect(skipping).toMatchObject({ code: 0, stdout: like('c2'), stderr: like('"c1"') });
   await site.tidemark('table', 'void', 'calls', '--where', '{"flaw":"no seconds"}', '--reason', 'test', '--yes');
   await untilPasses(async () => expect(await stateOf('c1')).toBe(5));
   await site.tidemark('log', 'verify', '--views');
   await site.tidemark('table', 'ordered', 'calls', 'off');
-  expect(await site.run('table', 'partition', 'calls', '2', '--yes')).toMatchObject({ stderr: like('projection spent') });
+  expect(await site.run('table', 'partition', 'calls', '2', '--yes')).toMatchObject({
+    stderr: like('a projection needs'),
+  });
 });
 
 test('PRJ-4, OPS-5: an edited import is refused or accepted, and after a removal the last release folds on', async () => {
@@ -94,33 +103,37 @@ describe('with servers', () => {
   beforeAll(async () => void (servers = await startServers()));
   afterAll(() => servers.stop());
 
-  test.each(['postgres', 'dynamodb'] as const)('FLD-12: on %s, writes stay readable through a rolling update', async (store) => {
-    await using site = await CallsSite.on(store, servers);
-    site.writeTable({ ordered: true });
-    site.set({ FOLD_REDUCERS: writeModule(site, 'first') });
-    await site.start();
-    await site.send(calls(0, 30));
-    const [old, oldUrl] = [site.service('fold-worker'), site.urls.fold];
-    let sent = 0;
-    const ownWrite = async (worker: string) => {
-      const op = await post(site, { event_id: `own-${++sent}`, customer: 'own', seconds: 1 });
-      return read(worker, `own?min_op=${op}&wait=55`);
-    };
-    expect(await ownWrite(oldUrl)).toBe(1);
+  test.each(['postgres', 'dynamodb'] as const)(
+    'FLD-12: on %s, writes stay readable through a rolling update',
+    async (store) => {
+      await using site = await CallsSite.on(store, servers);
+      site.writeTable({ ordered: true });
+      site.set({ FOLD_REDUCERS: writeModule(site, 'first') });
+      await site.start();
+      await site.send(calls(0, 30));
+      const [old, oldUrl] = [site.service('fold-worker'), site.urls.fold];
+      let sent = 0;
+      const ownWrite = async (worker: string) => {
+        const op = await post(site, { event_id: `own-${++sent}`, customer: 'own', seconds: 1 });
+        return read(worker, `own?min_op=${op}&wait=55`);
+      };
+      expect(await ownWrite(oldUrl)).toBe(1);
 
-    const FOLD_REDUCERS = writeModule(site, 'second', { revision: 2, rate: '100', slowMs: 30 });
-    const next = await site.launch('fold-worker', { FOLD_REDUCERS, FOLD_ADDR: '127.0.0.1:0' });
-    const isReady = async () => (await fetch(`${next.url}/readyz`)).ok;
-    const epochOf = async () => (await site.get<{ epoch: number }>('fold-worker', '/v1/streams/0.calls/watermark')).epoch;
-    for (let isOver = false; !isOver; isOver = await isReady()) {
-      const state = await ownWrite(oldUrl);
-      expect([sent, 100 * sent]).toContain(state);
-    }
-    expect(await epochOf()).toBe(2);
-    for (const worker of [oldUrl, next.url, oldUrl]) expect(await ownWrite(worker)).toBe(100 * sent);
-    await old.stop();
-    expect(await ownWrite(next.url)).toBe(100 * sent);
-  });
+      const FOLD_REDUCERS = writeModule(site, 'second', { revision: 2, rate: '100', slowMs: 30 });
+      const next = await site.launch('fold-worker', { FOLD_REDUCERS, FOLD_ADDR: '127.0.0.1:0' });
+      const isReady = async () => (await fetch(`${next.url}/readyz`)).ok;
+      const epochOf = async () =>
+        (await site.get<{ epoch: number }>('fold-worker', '/v1/streams/0.calls/watermark')).epoch;
+      for (let isOver = false; !isOver; isOver = await isReady()) {
+        const state = await ownWrite(oldUrl);
+        expect([sent, 100 * sent]).toContain(state);
+      }
+      expect(await epochOf()).toBe(2);
+      for (const worker of [oldUrl, next.url, oldUrl]) expect(await ownWrite(worker)).toBe(100 * sent);
+      await old.stop();
+      expect(await ownWrite(next.url)).toBe(100 * sent);
+    },
+  );
 
   test('PRJ-3: on DynamoDB, a full document is refused until its parked op is dropped', async () => {
     await using site = await CallsSite.on('dynamodb', servers);
@@ -128,7 +141,15 @@ describe('with servers', () => {
     const piles = { revision: 0, documents: { pile: { items: 'list' } }, ops: [{ when: {}, writes }] };
     site.set({ FOLD_REDUCERS: site.write('reducers.json', { version: 1, domains: { piles } }) });
     await site.start(['relay', 'fold-worker']);
-    const op = { envelope_version: 1, site: 1, domain: 'piles', target_kind: '', target_id: 'a', field: '', op_type: '' };
+    const op = {
+      envelope_version: 1,
+      site: 1,
+      domain: 'piles',
+      target_kind: '',
+      target_id: 'a',
+      field: '',
+      op_type: '',
+    };
     const statusAfter = async (nth: number) => {
       const more = { op_id: `op-${nth}`, lamport: nth, value: 'x'.repeat(150_000), author: '', wall_clock: '' };
       await site.post('relay', '/streams/s/ops', { body: { ops: [{ ...op, ...more }] } });

@@ -113,6 +113,21 @@ test('the installed package has the client with its types, also as a package of 
   expect(await clientsOf(folder, '@tidemark/client')).toBe('function function\n');
 });
 
+test('the installed package has tidemark/projection, whose types compile the examples', async () => {
+  const call = `project([{ kind: 'k', table: 't', revision: 0, key: () => 'a', fold: (n) => n + 1 }], [{}, {}]).k.a`;
+  const programs = {
+    module: `import { project } from 'tidemark/projection'`,
+    commonjs: `const { project } = require('tidemark/projection')`,
+  };
+  for (const [type, load] of Object.entries(programs))
+    expect(await run(packed, ['node', `--input-type=${type}`, '--eval', `${load}; console.log(String(${call}))`])).toBe(
+      '2\n',
+    );
+  const examples = ['shop.ts', 'wallet.ts'].map((name) => `node_modules/tidemark/docs/examples/${name}`);
+  const tsc = path.join(root, 'node_modules/typescript-native/bin/tsc');
+  await run(packed, ['node', tsc, '--noEmit', '--strict', '--module', 'nodenext', '--target', 'es2022', ...examples]);
+});
+
 test('the SBOM of the installed package lists what it bundles, at the versions of the lock file', () => {
   const read = (folder: string, file: string) => JSON.parse(readFileSync(path.join(folder, file), 'utf8'));
   const sbom = read(packed, 'node_modules/tidemark/dist/package/sbom.cdx.json');
