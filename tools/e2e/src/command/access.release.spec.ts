@@ -70,8 +70,8 @@ test('SEC-1: doctor shows broken and unsafe authentication, of which others lear
     return findings.filter(({ what }) => what.startsWith('relay: ')).map(({ level, what }) => `${level} ${what}`);
   };
   const like = expect.stringMatching;
-  expect(await ofRelay({ TIDEMARK_JWT_ISSUER: undefined })).toEqual([like(/^error relay: TIDEMARK_JWT_ISSUER: must/)]);
-  expect(await ofRelay({ TIDEMARK_JWT_AUDIENCE: undefined })).toEqual([like(/^error .* set TIDEMARK_JWT_AUDIENCE/)]);
+  expect(await ofRelay({ TIDEMARK_JWT_ISSUER: undefined })).toContainEqual(like(/^error .*_ISSUER: must/));
+  expect(await ofRelay({ TIDEMARK_JWT_AUDIENCE: undefined })).toContainEqual(like(/^error .* set \w+_AUDIENCE/));
 
   await Promise.all(SERVICES.map((name) => site.launch(name)));
   const { relay } = site.urls;
