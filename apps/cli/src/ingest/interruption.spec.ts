@@ -9,3 +9,8 @@ test.each([
   const upload = { table: { dedupe }, reached: { file: 'a.json', line: 7 }, sending: null } as Upload;
   expect(howToGoOn(upload, [{ name: 'a.json' } as Input]).at(-1)).toMatch(advice);
 });
+
+test('an interrupted import of whole rows begins its file again, because only a whole file can be checked', () => {
+  const upload = { table: {}, isWholeRow: true, reached: { file: 'a.csv', line: 7 }, sending: null } as Upload;
+  expect(howToGoOn(upload, [{ name: 'a.csv' } as Input]).at(-1)).toMatch(/run the command with a.csv; records with/);
+});

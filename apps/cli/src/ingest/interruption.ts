@@ -5,7 +5,7 @@ import { flush } from '../kit/terminal.ts';
 import { STORES_REPEATS, type Upload } from './upload.ts';
 
 /** Tells how to continue after an interruption. `left` holds the inputs that are not completely posted. */
-export function howToGoOn({ table, reached, sending }: Upload, left: readonly Input[]): string[] {
+export function howToGoOn({ table, reached, sending, isWholeRow }: Upload, left: readonly Input[]): string[] {
   const [input] = left;
   if (input === undefined) return ['interrupted while waiting: all records are posted, and will reach the documents'];
   const files = left.map(({ name }) => (name === 'stdin' ? '-' : name)).join(' ');
@@ -13,9 +13,11 @@ export function howToGoOn({ table, reached, sending }: Upload, left: readonly In
     return [`interrupted before ${input.name}: to continue, run the command with ${files}`];
   const unsure = sending === null ? '' : ', and some from there on may be stored';
   const repeats = table.dedupe === false ? STORES_REPEATS : 'records with ids are not stored twice';
+  // Only a whole file can be checked for restated rows.
+  const rest = isWholeRow ? '' : ` --from-line ${reached.line}`;
   return [
     `interrupted at ${input.name}:${reached.line}: the records before that line are counted${unsure}`,
-    `to continue, run the command with ${files} --from-line ${reached.line}; ${repeats}`,
+    `to continue, run the command with ${files}${rest}; ${repeats}`,
   ];
 }
 

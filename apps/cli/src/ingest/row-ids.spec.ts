@@ -104,10 +104,16 @@ test('--id whole-row fills another id field, unless the record has a field of th
 test.each([
   ['', 1, /^all rows are stored, but were not checked .*403: needs observe.*\n.*always give --accept overlap\n$/],
   ['--accept overlap', 0, /^$/],
-  ['--from-line 2', 0, /^\S+ note: not checked for restated rows.*once more without --from-line\n$/],
+  ['--from-line 2', 1, /^all rows are stored, but were not checked /],
 ])('an import with %j whose token cannot look for restated rows stores its rows', async (options, code, why) => {
   expect(await ingest(TWICE, options)).toMatchObject({ code, stderr: like(why) });
   expect(stored.size).toBe(2);
+});
+
+test('an import fails if no total has the times by which it could look for restated rows', async () => {
+  const table = { ...TABLE, totals: { usage: { by: [{ every: 'day' }], sum: ['n'] } } } as typeof TABLE;
+  expect(await ingest(TWICE, '', table)).toMatchObject({ code: 1, stderr: like(/were not checked for restated/) });
+  expect(await ingest(TWICE, '--accept overlap', table)).toMatchObject({ code: 0, stderr: '' });
 });
 
 describe('a file with a sign of damage', () => {

@@ -30,7 +30,7 @@ let site: VendorSite;
 beforeAll(async () => {
   await buildServices();
   site = await VendorSite.create();
-  for (const table of ['voided', 'large', 'completed', ...LATER_EXPORTS.map(([name]) => name)])
+  for (const table of ['voided', 'large', 'resumed', 'completed', ...LATER_EXPORTS.map(([name]) => name)])
     site.saveTable(table, COSTS);
   site.saveTable('undated', { ...COSTS, totals: { usage: { by: [{ every: 'day' }], sum: ['cost'] } } });
   site.write('first.csv', FIRST);
@@ -83,9 +83,18 @@ describe('a plain import', () => {
     expect(refused).toMatchObject({ code: 1, stderr: like(/void entries.*\nnothing was erased/) });
   });
 
-  test('says that it cannot check a table without event times, which --replace refuses', async () => {
+  test('fails with --from-line unless the table is empty, and finds the restated row in the whole file', async () => {
+    await site.succeed('ingest so-far.csv --table resumed --from-line 2');
+    const line = 'ingest final.csv --table resumed';
+    const unchecked = like(/not checked for restated rows.*--from-line/);
+    expect(await site.command(`${line} --from-line 3`)).toMatchObject({ code: 1, stderr: unchecked });
+    expect(await site.command(line)).toMatchObject({ code: 1, stderr: like(/some may count twice/) });
+  });
+
+  test('fails for a table with rows and without event times, which --replace refuses', async () => {
     const line = 'ingest first.csv --table undated';
-    expect(await site.command(line)).toMatchObject({ code: 0, stderr: like(/not checked for restated rows.*--time/) });
+    expect(await site.command(line)).toMatchObject({ code: 0, stderr: '' });
+    expect(await site.command(line)).toMatchObject({ code: 1, stderr: like(/not checked for restated rows.*--time/) });
     const stderr = like(/no total by event time.*\nnothing was erased/);
     expect(await site.command(`${line} --replace --yes`)).toMatchObject({ code: 1, stderr });
   });
