@@ -27,7 +27,9 @@ function writeModule(site: CallsSite, name: string, { revision = 1, rate = '1', 
 
 /** Posts one event, and returns its op id. */
 async function post(site: CallsSite, call: object): Promise<string> {
-  return (await site.post<{ op: string }>('ingest', '/v1/ingest?table=calls', { body: call })).op;
+  const response = await site.fetch('ingest', '/v1/ingest?table=calls', { body: call });
+  expect([response.status, await response.text()]).toEqual([200, expect.anything()]);
+  return response.headers.get('tidemark-op')!;
 }
 
 /** Returns the state, or the status with the error. */
