@@ -139,6 +139,7 @@ describe('with servers', () => {
 
   test('PRJ-3: on DynamoDB, a full document is refused until its parked op is dropped', async () => {
     await using site = await CallsSite.on('dynamodb', servers);
+    site.writeTable();
     const writes = [{ kind: 'pile', id: '{target_id}', add: { items: '{value}' } }];
     const piles = { revision: 0, documents: { pile: { items: 'list' } }, ops: [{ when: {}, writes }] };
     site.set({ FOLD_REDUCERS: site.write('reducers.json', { version: 1, domains: { piles } }) });
