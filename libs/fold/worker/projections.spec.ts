@@ -1,13 +1,16 @@
 import { MemoryViews } from '@tidemark/views/testing';
+import { writeLayout } from '@tidemark/op-store/testing';
 import { ChangePages } from '../changes/pages.ts';
 import { wrongDocuments } from '../operator/verify-view.ts';
 import type { Projection } from '../projections/projection.ts';
 import { Projections } from '../projections/projections.ts';
-import { listKinds } from '../read/documents.ts';
+import { listKinds, findDocument } from '../read/documents.ts';
 import { readDocumentPart } from '../read/document-parts.ts';
 import { withBuiltIn } from '../reducers/undeclared.ts';
 import { ACCOUNT, LENGTH, ProjectionRig, STREAM } from '../testing/projections.ts';
 import { anEvent } from '../testing/rig.ts';
+import { moveViews } from '../move/move-views.ts';
+import { ReducedRules } from '../move/cell-rules.ts';
 
 const MODULE = { projections: [ACCOUNT, LENGTH] };
 const LOADED = { reducers: withBuiltIn([]), projections: new Projections(MODULE.projections, ['a']) };
@@ -97,6 +100,40 @@ describe('states', () => {
     expect([await read('account', 'a'), await read('account', 'b'), await read('length', '1')]).toEqual(['3', null, 1]);
   });
 
+  test('lose an event that a restore has lost, and are refused until then', async () => {
+    const { rig: lost } = await folded('a1 a2 a3');
+    const rig = new ProjectionRig();
+    await rig.post('a1 a2');
+    rig.opStore.givenHeads.set(STREAM, 1000n);
+    rig.opStore.burnedThrough = async () => 1000n;
+    const jumps = async (_: string, after: bigint) => (after < 1000n ? [[3n, 1000n] as const] : []);
+    const { views } = lost;
+    const worker = rig.deploy(MODULE, 'a', { views, timelines: { base: 1000n, async refresh() {}, jumps } }).worker;
+    const read = () =>
+      findDocument(views, STREAM, 'account', 'a', worker.totals).then(
+        (found) => JSON.parse(found!.text).fields.body,
+        ({ code }) => code,
+      );
+    const seen = new Set([await read()]);
+    worker.sweepNow();
+    for (let tick = 0; tick < 20; tick++) seen.add(await worker.tick().then(read));
+    expect([...seen]).toEqual(['deadline', '12']);
+  });
+
+  test('go on in another store after a move, with their deletions and failures', async () => {
+    const { rig } = await folded('a1 b1 b c!');
+    const target = new ProjectionRig();
+    await target.append(STREAM, ...rig.opLog.streams.get(STREAM)!.ops.map(({ op }) => op));
+    await moveViews({ source: rig.views, target: target.views, rules: new ReducedRules(rig.opStore, LOADED.reducers) });
+    const event = (account: string) => anEvent(`later-${account}`, 9, { value: JSON.stringify({ account, add: '2' }) });
+    await target.append(STREAM, event('a'), event('c'));
+    await target.announce(STREAM);
+    const { rest, read } = target.deploy(MODULE);
+    await rest();
+    expect([await read('account', 'a'), await read('account', 'b')]).toEqual(['12', null]);
+    expect([await read('account', 'c'), target.epochs]).toEqual([refused('"e4"'), []]);
+  });
+
   test('of pushed ops get the op, which then needs no reducer and cannot overwrite them', async () => {
     const balance: Projection<number, number> = {
       kind: 'balance',
@@ -145,6 +182,16 @@ describe('reads are refused', () => {
       expect(await read(kind, '1')).toEqual(refused('run tidemark table ordered events on'));
     rig.setFile(STREAM, { ordered: false });
     expect(await read('account', 'a')).toBe('1');
+  });
+
+  test('PRJ-2: of a split table, and of each partition', async () => {
+    const { rig } = await folded('a1');
+    const [partition] = await writeLayout(rig.opStore, STREAM, 2);
+    const { rest, read } = rig.deploy(MODULE);
+    await rig.post('a2', partition);
+    await rest();
+    const cause = refused('no common order');
+    expect([await read('account', 'a'), await read('length', '1', partition)]).toEqual([cause, cause]);
   });
 
   test('PRJ-2: if ops were deleted before the projection began', async () => {
