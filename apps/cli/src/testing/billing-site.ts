@@ -25,7 +25,7 @@ export class BillingSite {
   readonly relay: Record<string, object> = {
     '/intake/0': { pending: 0 },
     '/intake/0/events': { has_rejects: false, former_dead_letters: 0, queue_losses: [], restores: [] },
-    'events/head': { head: 0 },
+    'events/head': { head: 0, floor: 0, erased_through: 0 },
   };
   /** Runs before each query, and may replace its response. */
   onQuery: (parameters: Record<string, string>) => Promise<HttpResponse | void> = async () => {};
@@ -61,7 +61,7 @@ export class BillingSite {
   /** Lets the relay return the events so far, in one page. */
   serveLog(): void {
     const head = this.#ops.length;
-    this.relay['events/head'] = { head, floor: 0 };
+    this.relay['events/head'] = { head, floor: 0, erased_through: 0 };
     this.relay['events/ops'] = JSON.parse(encodePage(this.#ops, BigInt(head)).toString());
   }
 
