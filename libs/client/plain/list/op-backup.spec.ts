@@ -64,3 +64,14 @@ test('an edit whose last push failed is unsent, also if only the backup has it',
   for (const key of opKeys()) delete state[key];
   expect(await signOut()).toMatchObject(unsent);
 });
+
+test('a list that opens while the sign-out searches a slow Cache Storage gets no discarded edit', async () => {
+  await saveAndClose(noNetwork);
+  await world.pass(6000);
+  Object.assign(globalThis, { caches: { keys: () => world.time.sleep(2000).then(() => []) } });
+  const clearing = clearLists({ state, discardUnsent: true });
+  await world.pass(500);
+  world.open({ state });
+  await Promise.all([clearing, world.pass(3000)]).finally(() => Reflect.deleteProperty(globalThis, 'caches'));
+  expect([world.log, opKeys()]).toEqual([[], []]);
+});
