@@ -185,8 +185,9 @@ function Download({ total, asked: parameters, isOff }: { total: NamedTotal; aske
   const [last, setLast] = useState<Downloaded>({ key });
   const state = last.key === key ? last : { key };
   const save = async (): Promise<Downloaded> => {
-    const { rows } = await queryTotal(total, parameters);
+    // The check comes first, because it gives the fold a moment to count the stored events.
     const { length } = await fetchWarnings(subjectOf(total, parameters));
+    const { rows } = await queryTotal(total, parameters);
     if (shownKey.current !== key) return { key: shownKey.current, warning: 'Nothing was saved: the filters changed' };
     if (rows.length === 0) throw new Error('no event matches');
     const { text, escapedCells } = csvOf(rows);

@@ -150,6 +150,19 @@ test('a token that may only query gets no warning for a log that was once restor
   expect(JSON.parse(body)).toEqual({ warnings: [] });
 });
 
+test("Explore warns of stored events that are not folded yet, beside the result's own warnings", async () => {
+  const { ask } = await start({}, ({ url }) => {
+    if (url!.includes('min_seq=head')) return { status: 504, body: '{"error":"not folded yet"}' };
+    if (url!.includes('/totals/')) return json('{"rows":[],"warnings":[{"message":"1 event has no price"}]}');
+    return { status: 403, body: '{"error":"forbidden"}' };
+  });
+  const { body } = await ask(api('/warnings?stream=0.calls&total=usage&outside=1', 'console'));
+  expect(JSON.parse(body).warnings.slice(0, 2)).toMatchObject([
+    { message: '0.calls has stored events that are not counted yet' },
+    { message: '1 event has no price' },
+  ]);
+});
+
 test('requests above the limit are refused at once, and open ones are answered before the console closes', async () => {
   const [full, slow] = [Promise.withResolvers<void>(), Promise.withResolvers<HttpResponse>()];
   let count = 0;

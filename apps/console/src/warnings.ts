@@ -1,5 +1,5 @@
-// The warnings of `tidemark query --wait` and their advice, from the code of the command. Nothing here waits, so the
-// events that the command would wait for get a warning too.
+// The warnings of `tidemark query --wait` and their advice, from the code of the command. The events that the
+// command would wait for get a warning too.
 import {
   findForeignQueue,
   findForeignViews,
@@ -30,11 +30,13 @@ interface Subject {
 
 /** Events pass a healthy queue much faster. */
 const QUEUED_MS_MAX = 5000;
+/** A healthy fold is not this far behind, even while events flow. */
+const FOLD_WAIT_SECS = 2;
 const segment = encodeURIComponent;
 
 /**
  * Responds to `/warnings?stream=S`. With `total` and the parameters of a query, it has the warnings of that result.
- * With `outside`, it has those about events that are not in the table's log, such as rejects.
+ * With `outside`, it has those about events that have not reached the total, such as rejects.
  */
 export async function respondWithWarnings(
   path: string,
@@ -68,7 +70,10 @@ async function* findWarnings(get: Getters, subject: Subject): AsyncGenerator<War
   if (total !== undefined) {
     const parameters = new URLSearchParams({ ...query, limit: '1' });
     const route = `/v1/streams/${segment(stream)}/totals/${segment(total)}?${parameters}`;
-    const body = await get.fold<QueryResponse<bigint>>(route);
+    const wait = subject.looksOutside ? `&min_seq=head&wait=${FOLD_WAIT_SECS}` : '';
+    const current = await unless(504, get.fold<QueryResponse<bigint>>(route + wait));
+    if (current === null) yield { message: `${stream} has stored events that are not counted yet` };
+    const body = current ?? (await get.fold<QueryResponse<bigint>>(route));
     yield* warningsIn({ rows: [], body, warning: null });
     const fetchEnds = (part: string) => get.relay<StreamEnds>(`/v1/streams/${segment(part)}/head`);
     // The permission query does not include the head of the log.
