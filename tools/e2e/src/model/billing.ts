@@ -2,9 +2,9 @@
 //
 // Each record's amount is another power of ten, so the digits of a sum show how often each was billed.
 //
-// - Mishaps: a reused id; a retry with a later time; a refused record in a batch; a record without a customer, an
-//   amount or a usable time; a sender that stops or renames a field; a filter that leaves usage out; a void; an
-//   erasure; a restore.
+// - Mishaps: a reused id; a retry with a later time; a refused record in a batch; a refused batch; a record without a
+//   customer, an amount, an id, a field of the filter or a usable time; a sender that stops or renames a field; a file
+//   that overlaps stored rows; a filter that leaves usage out; a void; an erasure; a restore.
 // - Honest: late events; true repeats; a second total; a declared free tier; a flawed record that is dated after the
 //   period; closing periods; kills; a split; a move; the upgrade.
 //
@@ -21,12 +21,13 @@ import { SERVICES } from '../testing/fixture.ts';
 import { ACTIONS, type Action, type Pick } from './actions.ts';
 import * as rules from './ledger.ts';
 import { CUSTOMERS, type Filter, type Flaw, type Ledger, type Usage, addRecord, currentPeriod } from './ledger.ts';
-import { bill, reviseMeter, send, settle, writeMeter } from './meter.ts';
+import { bill, buildFreeRecord, reviseMeter, runInvoice, send, settle, writeMeter } from './meter.ts';
 import { type Model, STORES } from './model.ts';
 
 const FILTERS: readonly Filter[] = [null, ['acme'], ['acme', 'globex'], ['globex', 'initech'], CUSTOMERS];
 
 const hasRecords = ({ ledger }: Model): boolean => ledger.records.length > 0;
+const isUpgraded = (model: Model): boolean => model.isUpgraded;
 const hasInvoice = ({ ledger }: Model): boolean => currentPeriod(ledger) > 0;
 const keptOf = ({ records }: Ledger): Usage[] => records.filter(({ fate }) => fate === 'kept');
 const isStored = ({ flaw }: Usage): boolean => flaw !== 'reused id' && flaw !== 'amount as text';
@@ -46,6 +47,22 @@ function thenBilled(action: Action): Action {
 
 function sendingFlawed(flaws: readonly Flaw[], weight: number): Action {
   return { weight, isConcurrent: true, run: (model, site, pick) => sendFlawed(model, site, pick, pick(flaws)) };
+}
+
+/** A mishap of a sender that leaves one reject a day, and so is reported only the first time. */
+function reportedOnce(mishap: string, cause: (like: Usage, site: Deployment) => Promise<unknown>): Action {
+  return {
+    weight: 2,
+    isPossible: (model) => model.isUpgraded && model.meter.isSender && !model.meter.reported.has(mishap),
+    async run(model, site, pick) {
+      const record = addRecord(model.ledger, { customer: pick(customersOf(model.ledger)) });
+      await send(model, site, [record]);
+      await cause(record, site);
+      model.meter.reported.add(mishap);
+      model.ledger.incidents.push(mishap);
+      assert.ok(await bill(model, site), `${mishap} was not reported`);
+    },
+  };
 }
 
 export const BILLING_ACTIONS: Readonly<Record<string, Action>> = {
@@ -77,6 +94,7 @@ export const BILLING_ACTIONS: Readonly<Record<string, Action>> = {
     async run(model, site, pick) {
       await postUsage(model, site, pick);
       model.meter.charts++;
+      noteRebuild(model);
       await reviseMeter(model.meter, site);
       if (hasInvoice(model)) await postLate(model, site, pick);
     },
@@ -101,6 +119,16 @@ export const BILLING_ACTIONS: Readonly<Record<string, Action>> = {
   'post a refused record': thenBilled(sendingFlawed(['amount as text'], 2)),
   'omit the customer': thenBilled(sendingFlawed(['no customer'], 2)),
   'post a flawed record': thenBilled(sendingFlawed(['unreadable time', 'unset clock', 'no amount'], 3)),
+  'omit a field of the filter': thenBilled({ ...sendingFlawed(['renamed field'], 2), isPossible: isUpgraded }),
+  'post a plausible flaw': thenBilled({ ...sendingFlawed(['next year', 'no seats'], 2), isPossible: isUpgraded }),
+  'have a batch refused': reportedOnce('a refused batch', async (_record, site) => {
+    const headers = { 'content-type': 'text/plain' };
+    assert.equal((await site.fetch('ingest', '/v1/in/0/meter', { body: [], headers })).status, 415);
+  }),
+  'omit the id': reportedOnce('a record without an id', (record, site) =>
+    site.post('ingest', '/v1/in/0/meter', { body: buildFreeRecord(record) }),
+  ),
+  'import an overlapping file': { isPossible: isUpgraded, run: importOverlapping },
   'retry with a later time': { weight: 2, isConcurrent: true, run: retryLater },
   'stop the sender': { weight: 2, isPossible: canNoticeSilence, run: stopSender },
   'change the filter': {
@@ -152,7 +180,10 @@ export const BILLING_ACTIONS: Readonly<Record<string, Action>> = {
   },
   'move to another store': {
     isPossible: (model) => hasRecords(model) && model.stores.length < STORES.length - 1,
-    run: (model, site, pick) => ACTIONS['move to another store']!.run(model, site, pick),
+    run(model, site, pick) {
+      noteRebuild(model);
+      return ACTIONS['move to another store']!.run(model, site, pick);
+    },
   },
   upgrade: { ...ACTIONS.upgrade!, weight: 6 },
 };
@@ -186,7 +217,8 @@ function postLate(model: Model, site: Deployment, pick: Pick): Promise<void> {
 /** The flawed record is in a batch with a sound one. It may be late, or dated after the next invoice's period. */
 function sendFlawed(model: Model, site: Deployment, pick: Pick, flaw: Flaw): Promise<void> {
   const { ledger } = model;
-  const hasTime = flaw !== 'unreadable time' && flaw !== 'unset clock';
+  // These records are in no period of the total, so the next invoice reports them.
+  const hasTime = !['unreadable time', 'unset clock', 'next year', 'renamed field'].includes(flaw);
   const shift = pick([0, 0, -1, 1]);
   const period = Math.max(0, currentPeriod(ledger) + (hasTime ? shift : 0));
   const sound = addRecord(ledger, { customer: pick(customersOf(ledger)) });
@@ -210,6 +242,28 @@ async function retryLater(model: Model, site: Deployment, pick: Pick): Promise<v
   assert.ok(await bill(model, site), 'a retry with a later time was not reported');
 }
 
+/** The file continues the day of a posted record, which looks like a restated export until the job accepts that. */
+async function importOverlapping(model: Model, site: Deployment, pick: Pick): Promise<void> {
+  const record = addRecord(model.ledger, { customer: pick(customersOf(model.ledger)) });
+  await send(model, site, [record]);
+  const file = site.write('hour.ndjson', { ...buildFreeRecord(record), file: record.digit });
+  const command = ['ingest', file, '--table=meter', '--id=whole-row'];
+  const outcomes = [await site.run(...command), await runInvoice(model.ledger, site, null)];
+  assert.deepEqual(
+    outcomes.map(({ code, stderr }) => [code, stderr.includes('--accept overlap')]),
+    [
+      [1, true],
+      [1, true],
+    ],
+  );
+  await site.tidemark(...command, '--accept=overlap');
+}
+
+function noteRebuild({ isUpgraded: isCounted, meter, ledger }: Model): void {
+  if (isCounted && meter.hasUncountedFlaw)
+    ledger.incidents.push('a rebuild that counts a flaw from before the upgrade');
+}
+
 /** Only a whole period without events is noticed, after one with events, in a folder for all customers. */
 function canNoticeSilence(model: Model): boolean {
   const { filter, filters, records } = model.ledger;
@@ -223,7 +277,10 @@ function canNoticeSilence(model: Model): boolean {
 /** For a whole period the sender sends nothing, or renames the field by which the total selects records. */
 async function stopSender(model: Model, site: Deployment, pick: Pick): Promise<void> {
   const { ledger, meter } = model;
-  if (pick([true, false])) await send(model, site, [addRecord(ledger, { customer: 'acme', flaw: 'renamed field' })]);
+  if (pick([true, false])) {
+    await send(model, site, [addRecord(ledger, { customer: 'acme', flaw: 'renamed field' })]);
+    meter.hasUncountedFlaw ||= !model.isUpgraded;
+  }
   meter.silentPeriod = currentPeriod(ledger);
   ledger.incidents.push('a silent sender');
   assert.ok(await bill(model, site), 'a period without usage was billed without --accept');

@@ -15,6 +15,8 @@ export type Flaw =
   | 'no customer'
   | 'unreadable time'
   | 'unset clock'
+  | 'next year'
+  | 'no seats'
   | 'renamed field';
 
 /** The customers that an invoice selects, or null for all. */

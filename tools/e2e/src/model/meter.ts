@@ -13,6 +13,7 @@ const DAYS = ['01T00:00:00', '15T12:00:00', '28T23:59:59'];
 const FIRST_YEAR = 2015;
 const monthOf = (period: number): string => new Date(Date.UTC(FIRST_YEAR, period)).toISOString().slice(0, 7);
 const periodOf = (date: string): number => (Number(date.slice(0, 4)) - FIRST_YEAR) * 12 + Number(date.slice(5, 7)) - 1;
+const timeOf = ({ period, digit }: Pick<Usage, 'period' | 'digit'>): string => `${monthOf(period)}-${DAYS[digit % 3]}`;
 
 /** How each flaw changes a record. A reused id is already in the ledger, and so is a missing customer. */
 const FLAWED_FIELDS: Record<Flaw, object> = {
@@ -22,11 +23,18 @@ const FLAWED_FIELDS: Record<Flaw, object> = {
   'no amount': { amount: undefined },
   'unreadable time': { time: 'yesterday' },
   'unset clock': { time: '1970-01-01T00:00:07Z' },
+  'next year': { time: new Date(Date.now() + 300 * 86_400_000).toISOString() },
+  'no seats': { seats: undefined },
   'renamed field': { billable: undefined, is_billable: true },
 };
 
 export function writeMeter({ isSender, groups, charts, voids, isSplit }: Meter, site: Deployment): void {
-  const usage = { where: { billable: true }, by: [...groups, { field: 'time', every: 'day' }], sum: ['amount'] };
+  const usage = {
+    where: { billable: true },
+    by: [...groups, { field: 'time', every: 'day' }],
+    sum: ['amount'],
+    max: ['seats'],
+  };
   const chartTotals = Array.from({ length: charts }, (_, at) => [`chart${at}`, { by: ['model'] }]);
   const entries = voids.map(({ where, arrivedTo }) => ({
     where,
@@ -72,13 +80,23 @@ export async function send(
     request: digit,
     customer: customer ?? undefined,
     model: digit % 2 === 0 ? 'small' : 'large',
-    time: `${monthOf(period)}-${DAYS[digit % 3]}${isStampedLater ? '.500' : ''}Z`,
+    time: `${timeOf({ period, digit })}${isStampedLater ? '.500' : ''}Z`,
+    seats: 1,
     billable: isBillable,
     amount: rawJSON(`1e${digit}`),
     ...(flaw !== null && FLAWED_FIELDS[flaw]),
   }));
   await site.post('ingest', meter.isSender ? '/v1/in/0/meter' : '/v1/ingest?table=meter', { body });
 }
+
+/** A sound record without an id or an amount, for the customer and the time of another. */
+export const buildFreeRecord = (like: Usage): object => ({
+  customer: like.customer,
+  time: `${timeOf(like)}Z`,
+  billable: true,
+  amount: 0,
+  seats: 1,
+});
 
 /** Waits until what was sent is stored and folded. */
 export async function settle(_model: Model, site: Deployment): Promise<void> {
@@ -131,7 +149,11 @@ function readSuggestion({ code, stderr }: { code: number; stderr: string }): str
 
 /** Imports what the command prints, without a review. Only the records that the schema would refuse are left out. */
 async function recoverRejects({ records }: Ledger, site: Deployment, command: readonly string[]): Promise<void> {
-  const printed = await site.tidemark(...command);
+  const { code, stdout: printed, stderr } = await site.run(...command);
+  assert.ok(
+    code === 0 || /^left out \d+ rejects? of refused requests.*\nthe others were printed/m.test(stderr),
+    stderr,
+  );
   const lines = printed.split('\n').filter((line) => line !== '' && typeof JSON.parse(line).amount !== 'string');
   const dismissed = lines.filter((line) => records[JSON.parse(line).request]?.isDismissed);
   same(dismissed, [], 'the printed rejects that an earlier invoice has accepted');
@@ -140,7 +162,7 @@ async function recoverRejects({ records }: Ledger, site: Deployment, command: re
   await site.tidemark('ingest', 'recovered.ndjson', '--table', 'meter');
 }
 
-function runInvoice(ledger: Ledger, site: Deployment, accept: string | null): ReturnType<Deployment['run']> {
+export function runInvoice(ledger: Ledger, site: Deployment, accept: string | null): ReturnType<Deployment['run']> {
   const { filter, closedBefore } = ledger;
   const period = rules.currentPeriod(ledger);
   const args = ['invoice', 'meter', 'usage', 'invoices', '--by=customer', `--month=${monthOf(period)}`, '--csv'];

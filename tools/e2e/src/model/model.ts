@@ -99,6 +99,10 @@ export interface Meter {
   isSplit: boolean;
   /** The last period in which the sender was silent. */
   silentPeriod: number | null;
+  /** The previous release has folded a record with a renamed field, which only a rebuild reports. */
+  hasUncountedFlaw: boolean;
+  /** The mishaps that have left their one reject of the day. */
+  readonly reported: Set<string>;
   readonly invoices: { passed: number; accepted: number };
 }
 
@@ -158,6 +162,8 @@ export function newModel(store: Store, isUpgraded: boolean): Model {
       voids: [],
       isSplit: false,
       silentPeriod: null,
+      hasUncountedFlaw: false,
+      reported: new Set(),
       invoices: { passed: 0, accepted: 0 },
     },
     ledger: newLedger(),
