@@ -148,8 +148,9 @@ class StreamCopy {
     const { target } = this.#options;
     const [stream, mark] = [this.#stream, this.#mark];
     const { epoch, version } = await this.#startEpoch();
-    await this.#copyCells(mark, epoch);
-    const notes = { ...NO_NOTES, ...mark.notes, copyOf: this.#name };
+    const { mayBeTorn } = await this.#copyCells(mark, epoch);
+    // No mark has the other name, so the next call copies the stream again.
+    const notes = { ...NO_NOTES, ...mark.notes, copyOf: mayBeTorn ? `after ${this.#name}` : this.#name };
     const saved = await target.saveMark(stream, epoch, mark.watermark, version, mark.revisions, notes);
     if (saved === 'conflict' || (await target.switchTo(stream, epoch)) === 'conflict')
       throw this.#fault(
@@ -160,10 +161,11 @@ class StreamCopy {
     return epoch;
   }
 
-  async #copyCells(mark: StoredMark, epoch: number): Promise<void> {
+  async #copyCells(mark: StoredMark, epoch: number): Promise<{ readonly mayBeTorn: boolean }> {
     const { source, target, rules, onProgress } = this.#options;
     const stream = this.#stream;
     let written = 0n;
+    let mayBeTorn = false;
     for await (const cells of pagesOf(source, stream, mark.epoch)) {
       const ruleOf = (await rules?.of(stream, mark, cells)) ?? (() => 'higher' as const);
       const changeOf = (cell: StoredCell): ViewChange =>
@@ -172,11 +174,13 @@ class StreamCopy {
         throw thrown instanceof Fault ? this.#fault(thrown.code, thrown.message) : thrown;
       });
       written += digestOf(cells);
+      mayBeTorn ||= cells.some((cell) => isStateAhead(cell, mark));
       this.#counts.cells += cells.length;
       onProgress?.(this.#counts);
     }
     for await (const cells of pagesOf(target, stream, epoch)) written -= digestOf(cells);
     if (written !== 0n) throw this.#fault('corrupt', 'the copy of its documents differs from the original');
+    return { mayBeTorn };
   }
 
   async #startEpoch(): Promise<StoredMark> {
@@ -202,6 +206,15 @@ class StreamCopy {
   #fault(code: Fault['code'], what: string): Fault {
     return new Fault(code, `stream ${JSON.stringify(this.#stream)}: ${what}`);
   }
+}
+
+/**
+ * Such a state may have been stored after the cells of its followers and failures were read. It makes workers skip its
+ * events, so they would never make up for those (PRJ-1).
+ */
+function isStateAhead(cell: StoredCell, { revisions, notes, watermark }: StoredMark): boolean {
+  if (cell.effect !== 'register' || !revisions.projections?.kinds.has(cell.kind)) return false;
+  return cell.version.seq > (notes?.pausedAt ?? watermark.foldedThrough);
 }
 
 async function* pagesOf(views: Views, stream: string, epoch: number): AsyncGenerator<readonly StoredCell[]> {
