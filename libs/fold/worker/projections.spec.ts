@@ -253,11 +253,12 @@ describe('PRJ-3: a key whose fold has failed', () => {
     await expect(read((await read(null)).next)).rejects.toThrow('key "c"');
     expect(await read(null, { prefix: 'd' })).toMatchObject({ documents: ['d'], complete: true });
     await expect(read(null, { kind: 'length' })).rejects.toThrow('poll its list');
+    await expect(read(null, { kind: '(failed) account' })).rejects.toThrow('poll their list');
   });
 
   test('may be any key if `key` has failed', async () => {
     const { read, list } = await folded('a1  a2');
-    const cause = refused(String.raw`any key .* "e2" \(seq 2\): key returned undefined`);
+    const cause = refused(String.raw`any key .* "e2" \(seq 2\): key returned undefined.* all the same`);
     expect([await read('account', 'a'), await list('account', { prefix: 'z' })]).toEqual([cause, cause]);
     expect(await list('account', { skip: true })).toMatchObject({ ids: ['a'], failed: [{ key: null, seq: 2 }] });
   });
