@@ -4,7 +4,7 @@ import { ChangePages } from '../changes/pages.ts';
 import { wrongDocuments } from '../operator/verify-view.ts';
 import type { Projection } from '../projections/projection.ts';
 import { Projections } from '../projections/projections.ts';
-import { listKinds, findDocument } from '../read/documents.ts';
+import { findDocument, findDocuments, listKinds } from '../read/documents.ts';
 import { readDocumentPart } from '../read/document-parts.ts';
 import { withBuiltIn } from '../reducers/undeclared.ts';
 import { ACCOUNT, LENGTH, ProjectionRig, STREAM } from '../testing/projections.ts';
@@ -32,6 +32,12 @@ describe('states', () => {
     expect(await list('account')).toEqual({ ids: ['a', 'b'], next: null });
     expect(await rig.countedEvents()).toBe(6);
     expect(await listKinds(rig.views, STREAM)).toEqual({ kinds: ['account', 'all', 'events', 'length'] });
+  });
+
+  test('are named to the reader of a misspelt kind', async () => {
+    const { rig, worker } = await folded('a1');
+    const { warning } = await findDocuments(rig.views, STREAM, 'acount', null, 1, [], worker.totals);
+    expect(warning).toMatch(/its totals are all; its projections are account, length$/);
   });
 
   test('do not depend on the cache, and come back after a deletion', async () => {
