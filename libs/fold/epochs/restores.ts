@@ -1,6 +1,7 @@
 import type { Gap, OpStore, StreamLifetime } from '@tidemark/op-store';
 import type { SeqRange, StoredMark, Views } from '@tidemark/views';
 import type { Logger } from '@tidemark/kernel';
+import { hasProjections } from '../projections/projections.ts';
 import type { MarkSaver } from './mark-saver.ts';
 import type { Rebuilds } from './rebuilds.ts';
 import type { RowSearches } from './row-searches.ts';
@@ -58,6 +59,8 @@ export async function crossJumps(
     if (!isMarked && !(await searches.hasRows(stream, mark.epoch, lost))) continue;
     // A build beside this epoch is compared when it reaches the jump.
     const isRebuilt = await rebuilds.replace(stream, mark, saver);
+    // `needsRebuild` would give the totals a warning that nobody can accept.
+    if (!isRebuilt && hasProjections(mark.revisions)) await saver.noteLostStates(stream, mark.epoch, jump.from - 1n);
     const outcome = isRebuilt ? ': it is rebuilt' : ', and cannot be rebuilt: ops were removed from the log';
     const fields = { stream, epoch: mark.epoch, lostAfter: String(jump.from - 1n) };
     log.warn(fields, `the view has ops that the restored log lacks${outcome}`);

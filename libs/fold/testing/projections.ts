@@ -73,7 +73,8 @@ export class ProjectionRig extends Rig {
     const { reducers, projections } = checkedReducers(module, 'module.ts', digests.split(','));
     const loaded = { reducers: withBuiltIn(reducers), projections, ...options };
     const worker = this.worker({ tables: this.tables, totalWaitMs: 0, ...loaded });
-    const { views, opStore, time: clock } = this;
+    const { opStore, time: clock } = this;
+    const { views = this.views } = options;
     return {
       worker,
       operator: new FoldOperator({ worker, views, opStore, clock, ...loaded }),

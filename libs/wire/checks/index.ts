@@ -56,6 +56,7 @@ export const CHECKS: readonly Check[] = [
   { area: 'fold', alert: 'TidemarkFoldLagging', find: fold.stalledStreams },
   { area: 'fold', alert: 'TidemarkOpsNotFolded', find: fold.notFolded },
   { area: 'fold', alert: 'TidemarkOpsParked', find: fold.parkedOps },
+  { area: 'fold', alert: 'TidemarkDocumentsRefused', find: services.refusedReads },
   { area: 'fold', alert: 'TidemarkDocumentsRefused', find: fold.failedProjections },
   { area: 'fold', alert: 'TidemarkServiceWarning', find: fold.wrongTotals },
   { area: 'fold', alert: 'TidemarkEventsNotCounted', find: fold.totalGaps },
