@@ -1,7 +1,7 @@
 import { parseReject, tableOfRejects } from '@tidemark/tables';
 import { parseStreamName } from '@tidemark/wire';
 import type { RejectsFacts } from '@tidemark/wire/checks';
-import type { PulledOps, StreamEnds } from '@tidemark/wire/responses';
+import type { PulledOps, StreamBounds } from '@tidemark/wire/responses';
 import { type Api, segment, streamRoute, type Read } from '../kit/api.ts';
 import { EXIT, Problem } from '../kit/terminal.ts';
 
@@ -16,7 +16,7 @@ const JUMP_MIN = 10n ** 15n;
 export async function rejectsIn(
   relay: Api,
   streams: readonly { readonly stream: string }[],
-  observed: () => Promise<readonly Read<StreamEnds>[] | null>,
+  observed: () => Promise<readonly Read<StreamBounds>[] | null>,
 ): Promise<RejectsFacts[]> {
   const found: RejectsFacts[] = [];
   const unread: string[] = [];
@@ -42,7 +42,7 @@ export async function rejectsIn(
  * name.
  */
 async function read(relay: Api, stream: string): Promise<RejectsFacts[]> {
-  const ends = await relay.request<StreamEnds>('GET', `${streamRoute(stream)}/head`);
+  const ends = await relay.request<StreamBounds>('GET', `${streamRoute(stream)}/head`);
   const count = countOf(ends);
   if (count === 0n) return [];
   const route = `/streams/${segment(stream)}/ops?since=${BigInt(ends.head) - 1n}&limit=1`;
@@ -52,7 +52,7 @@ async function read(relay: Api, stream: string): Promise<RejectsFacts[]> {
   return reject === null ? [] : [{ stream, count, error: reject.error }];
 }
 
-function countOf({ head, floor }: Read<StreamEnds>): bigint | null {
+function countOf({ head, floor }: Read<StreamBounds>): bigint | null {
   const count = BigInt(head) - BigInt(floor);
   return count < JUMP_MIN ? count : null;
 }

@@ -685,15 +685,17 @@ const OF_ERASURES: readonly Repair[] = [
     usage: [EXTRA],
   },
   {
-    title: 'an erased record after a change of the broker',
+    title: 'an erased record after a return to a former broker',
     cause: null,
-    manual: ['operating/running.md', 'so give it a new id. Do not repeat the erasure'],
+    manual: ['operating/running.md', 'so give their records new ids'],
     store: 'postgres',
     async damage(site) {
       await site.send(EXTRA);
-      await site.eraseAndImport([JANUARY, FEBRUARY]);
       await site.untilFolded();
       await restartWith(site, { TIDEMARK_BROKER: 'nats', NATS_URL: site.servers.nats });
+      await site.eraseAndImport([JANUARY, FEBRUARY]);
+      await site.untilFolded();
+      await restartWith(site, { TIDEMARK_BROKER: 'postgres', NATS_URL: '' });
       expect(await site.send(EXTRA)).toMatchObject({ duplicates: 1 });
     },
     follow: (site) => site.send(RESENT),
