@@ -20,15 +20,15 @@ const HELP = `npm run bench -- projections [JOB...] [--quick] [--profile FOLDER]
 Without a job, all are run, which takes about four minutes on two cores.
   emmett    on Postgres, beside Emmett: 100,000 events in batches, and then single events that are read at once
   embedded  the same on the embedded stores, without Emmett
-  keys      a million keys, while the fold-worker's heap is limited to its cache and 100 MiB
   totals    a table with a total and no projection, beside the last release
+  keys      a million keys, while the fold-worker's heap is limited to its cache and 100 MiB
 
   --quick           very few events, to see that it works
   --profile FOLDER  the services write processor profiles there`;
 
 const FULL = { warmUp: 1000, orders: 2500, turns: 4, singles: 50, keys: 1_000_000, totals: 20_000 };
 const QUICK = { warmUp: 100, orders: 200, turns: 1, singles: 5, keys: 4000, totals: 2000 };
-const JOBS = { emmett, embedded, keys, totals };
+const JOBS = { emmett, embedded, totals, keys };
 /** The table file of each tenant. Emmett keeps no document for each event. */
 const TABLES = {
   '': { ordered: true },
@@ -53,11 +53,12 @@ console.log(machineLine());
 const build = await thisBuild(values.profile);
 const ratios = new Map<string, number>();
 for (const [name, job] of Object.entries(JOBS)) if (positionals.length === 0 || positionals.includes(name)) await job();
-printMarkdown(
-  ['Ratio', 'Measured'],
-  [...ratios].map(([name, ratio]) => [name, `${figure(ratio)} x`]),
-);
 printJson('projections', ratios, [...ratios.values()][0] ?? NaN);
+
+function noteRatio(name: string, ratio: number): void {
+  ratios.set(name, ratio);
+  console.log(`${figure(ratio)} x  ${name}`);
+}
 
 async function emmett(): Promise<void> {
   await using ours = new Deployment();
@@ -72,8 +73,8 @@ async function emmett(): Promise<void> {
   const turns = await compare([...tenants, asAdvised, withSql]);
   const [ordered, unordered, lean] = tenants;
   for (const system of [ordered!, lean!]) {
-    ratios.set(`rate of ${system.name} / Emmett as advised (goal: 3 or more)`, timeRatio(turns, asAdvised, system));
-    ratios.set(`rate of ${system.name} / Emmett with SQL (goal: 0.6 or more)`, timeRatio(turns, withSql, system));
+    noteRatio(`rate of ${system.name} / Emmett as advised (goal: 3 or more)`, timeRatio(turns, asAdvised, system));
+    noteRatio(`rate of ${system.name} / Emmett with SQL (goal: 0.6 or more)`, timeRatio(turns, withSql, system));
   }
   noteOrderCost(turns, ordered!, unordered!);
 }
@@ -125,7 +126,7 @@ function timeRatio(turns: Turns, one: OrderSystem, other: OrderSystem, until: ke
 
 function noteOrderCost(turns: Turns, ordered: OrderSystem, unordered: OrderSystem): void {
   const name = `time to the responses of ${ordered.name}, ordered / not (goal: 1.2 or less)`;
-  ratios.set(name, timeRatio(turns, ordered, unordered, 'respondedMs'));
+  noteRatio(name, timeRatio(turns, ordered, unordered, 'respondedMs'));
 }
 
 /** A worker that kept more than its cache would run out of memory, and the job would fail. */
@@ -165,8 +166,8 @@ async function totals(): Promise<void> {
     const [now, before] = await inTurns(systems, load, size.totals * size.turns, size.totals);
     for (const system of systems) await system.verify();
     const workerUs = [now!, before!].map(({ usage }) => usage.get('fold-worker')!.processorUs);
-    ratios.set('time of totals / the last release (goal: 1.05 or less)', before!.rateOver(now!));
-    ratios.set("the fold-worker's CPU for totals / the last release", workerUs[0]! / workerUs[1]!);
+    noteRatio('time of totals / the last release (goal: 1.05 or less)', before!.rateOver(now!));
+    noteRatio("the fold-worker's CPU for totals / the last release", workerUs[0]! / workerUs[1]!);
   } finally {
     for (const system of systems) await system.stop();
   }
