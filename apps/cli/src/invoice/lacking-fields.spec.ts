@@ -56,6 +56,14 @@ test('INV-3: a field of --distinct is in every event unless it is declared, and 
   expect((await site.bill(1, '--distinct user --accept ungrouped.user')).stdout).toContain('acme,3,3,1\r\n');
 });
 
+test('INV-3: every field of --by is in every event, unless it is declared', async () => {
+  await site.define([usageTotal({ by: ['customer', 'model', period()] })]);
+  await site.send({ time, model: 'large' }, { time, engine: 'large' });
+  const line = 'invoice events usage PLACE --by customer,model --month 2025-01 --first';
+  expect(acceptOf(await site.run(line))).toBe('ungrouped.model=1');
+  expect(await site.run(`${line} --accept ungrouped.model`)).toMatchObject(SAVED);
+});
+
 test('INV-3: a rare spelling of a number in --where is counted once, also beside a usual one', async () => {
   await site.define([usageTotal()]);
   // Between the spellings lie more groups than a page has, so the query jumps over the rare one.

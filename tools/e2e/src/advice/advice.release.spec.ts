@@ -20,6 +20,12 @@ beforeAll(async () => {
 });
 afterAll(() => servers.stop());
 
+/** An invoice takes only one `--accept`, so these entries join those of the job. */
+function withAccepted(options: readonly string[], entries: string): string[] {
+  const own = options.find((option) => option.startsWith('--accept='));
+  return [...options.filter((option) => option !== own), own ? `${own},${entries}` : `--accept=${entries}`];
+}
+
 // The rows run concurrently, because retention waits a minute before its first deletion.
 test.concurrent.each(ROWS.map((repair) => [repair.title, repair] as const))(
   'INV-3: the advice for %s ends with right invoices',
@@ -46,7 +52,7 @@ test.concurrent.each(ROWS.map((repair) => [repair.title, repair] as const))(
 
     await repair.follow?.(site);
     await site.send(MARCH);
-    const february = await site.bill(2, accept ? [...options, `--accept=${accept}`] : options);
+    const february = await site.bill(2, accept ? withAccepted(options, accept) : options);
     expect(february).toEqual(SAVED);
     expect(await site.bill(3, options)).toEqual(SAVED);
 

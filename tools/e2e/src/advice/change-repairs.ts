@@ -79,8 +79,9 @@ export const CHANGE_REPAIRS: readonly Repair[] = [
       const { stderr } = await site.bill(2);
       const [, options] = /begin it with (--first --from \S+ --to \S+),/.exec(stderr) ?? [];
       assert.ok(options, stderr);
-      await moveToNewFolder(site, ...options.split(' '));
+      await moveToNewFolder(site, ...options.split(' '), '--accept=ungrouped.plan');
     },
+    options: ['--accept=ungrouped.plan'],
     usage: [LATE],
   },
   {

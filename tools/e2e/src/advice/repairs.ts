@@ -251,8 +251,10 @@ const OF_EVENTS: readonly Repair[] = [
       site.define({ totals: { usage: { ...USAGE, by: [...USAGE.by, 'url'] } } });
     },
     early: [{ ...CORRECTED, url: '/short' }],
+    begin: (site) => site.bill(1, ['--first', '--accept=ungrouped.url']),
     damage: (site) => site.send({ ...EXTRA, url: 'q'.repeat(700) }),
     accept: 'shortened=1',
+    options: ['--accept=ungrouped.url'],
     usage: [CORRECTED, EXTRA],
   },
   {
