@@ -3,15 +3,16 @@ import { LAST_RELEASE } from '@tidemark/tools-services';
 import { buildRelease } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { ACTIONS } from './actions.ts';
-import { BILLING, GENERAL, type Sequence, type Suite, runSequence } from './sequence.ts';
+import { BILLING, GENERAL, PROJECTIONS, type Sequence, type Suite, runSequence } from './sequence.ts';
 import { startServers } from '../testing/servers.ts';
 
 const USAGE = `Runs random sequences of user and operator actions on real services, and compares all reads with a model.
 
-usage: npm run test:model -- [--billing] [--action NAME]... [--seed N]... [--seeds N | --minutes N] [--steps N]
-                            [--jobs N] [--no-shrink]
+usage: npm run test:model -- [--billing | --projections] [--action NAME]... [--seed N]... [--seeds N | --minutes N]
+                            [--steps N] [--jobs N] [--no-shrink]
 
   --billing     send usage with mishaps, and judge its invoices by what the sender knows
+  --projections give the fold-worker projections, and also compare their states
   --action NAME draw only the actions that are named
   --seed N      the sequence to run, or the first of --seeds and --minutes (default 1)
   --seeds N     how many consecutive seeds
@@ -29,6 +30,7 @@ const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const;
 const { values } = parseArgs({
   options: {
     billing: flag,
+    projections: flag,
     action: { ...text, multiple: true },
     seed: { ...text, multiple: true },
     seeds: text,
@@ -53,7 +55,8 @@ function* seedsToRun(): Generator<number> {
 }
 
 function chooseSuite(): Suite {
-  const suite = values.billing ? BILLING : GENERAL;
+  if (values.billing && values.projections) throw new Error('give --billing or --projections, not both');
+  const suite = values.billing ? BILLING : values.projections ? PROJECTIONS : GENERAL;
   const known = Object.keys(suite.actions);
   const names = values.action ?? known;
   const unknown = names.find((name) => !known.includes(name));
@@ -114,7 +117,7 @@ async function main(): Promise<number> {
   };
   await Promise.all(Array.from({ length: whole(values.jobs ?? '3') }, job));
   const passed = all.filter(({ failure }) => failure === null);
-  const coverage = values.billing ? [invoiceLine(passed)] : pairLines(passed);
+  const coverage = values.billing ? [invoiceLine(passed)] : values.projections ? [] : pairLines(passed);
   console.log(['', ...coverage, `${passed.length} passed, ${all.length - passed.length} failed`].join('\n'));
   return passed.length === all.length ? 0 : 1;
 }

@@ -17,6 +17,7 @@ import { Deployment } from '../testing/deployment.ts';
 import { checkInvoices } from './invoices.ts';
 import { settle, writeMeter } from './meter.ts';
 import { type Model, STORES, newModel } from './model.ts';
+import { PROJECTION_ACTIONS, checkProjections, finishProjections, writeModule } from './projections.ts';
 import type { Servers } from '../testing/servers.ts';
 
 /** The actions that a sequence draws from, and what happens before, between and after them. */
@@ -54,6 +55,15 @@ export const BILLING: Suite = {
   },
   settle,
   finish: finishBilling,
+};
+
+export const PROJECTIONS: Suite = {
+  actions: PROJECTION_ACTIONS,
+  picksMax: 5,
+  stepsPartMin: 0.5,
+  prepare: writeModule,
+  settle: checkProjections,
+  finish: finishProjections,
 };
 
 export interface SequenceOptions {

@@ -1,0 +1,167 @@
+// The usual actions, while the fold-worker has projections. Their states list what they have taken, so they show an
+// entry that is lost, repeated or misplaced.
+import { strict as assert } from 'node:assert';
+import { type Deployment, untilPasses } from '../testing/deployment.ts';
+import { ACTIONS, type Action } from './actions.ts';
+import { check, checkHealth, same } from './check.ts';
+import { type Entry, type Model, STREAMS, countedSales, entriesOf, has } from './model.ts';
+
+/** One version of the module in FOLD_REDUCERS. */
+interface Module {
+  readonly revision: number;
+  /** The fold of the sales throws at this amount. */
+  readonly failsAt: number | null;
+}
+
+const FIRST_MODULE: Module = { revision: 1, failsAt: null };
+const modules = new WeakMap<Model, Module>();
+const moduleOf = (model: Model): Module => modules.get(model) ?? FIRST_MODULE;
+
+/** A sale with a multiple of this amount deletes its customer's state. */
+const CLOSING = 7;
+
+const sourceOf = ({ revision, failsAt }: Module): string => `export default { projections: [
+  { kind: "history", table: "sales", revision: ${revision}, key: ({ data }) => data.customer,
+    fold(state, { data }) {
+      if (data.amount === ${failsAt}) throw new Error("refused");
+      return data.amount % ${CLOSING} === 0 ? null : [...(state ?? ["r${revision}"]), data.amount];
+    } },
+  { kind: "changed", from: "history", revision: 1, key: ({ data }) => (data.after?.length ?? 0) % 2,
+    fold: (state, { data }) => [...(state ?? []), data.key] },
+  { kind: "memo", domain: "notes", revision: 1, key: () => "all",
+    fold: (state, { data }) => [...(state ?? []), data.amount] },
+] };`;
+
+/** The previous release knows no projections, so it gets the module with its upgrade. */
+export function writeModule(model: Model, site: Deployment): void {
+  if (model.isUpgraded) site.set({ FOLD_REDUCERS: site.write('module.mjs', sourceOf(moduleOf(model))) });
+}
+
+/** Without this, new states cannot be computed. */
+const hasAllOps = (model: Model): boolean => STREAMS.every((name) => !has(model, name, 'deleted'));
+
+export const PROJECTION_ACTIONS: Readonly<Record<string, Action>> = {
+  ...ACTIONS,
+  // A split ends the projections of the sales for good, so it is rarer here.
+  split: { ...ACTIONS.split!, weight: 1 },
+  upgrade: {
+    ...ACTIONS.upgrade!,
+    weight: 8,
+    isPossible: (model) => !model.isUpgraded && hasAllOps(model),
+    async run(model, site, pick) {
+      model.isUpgraded = true;
+      writeModule(model, site);
+      await ACTIONS.upgrade!.run(model, site, pick);
+    },
+  },
+  'revise the projections': {
+    weight: 3,
+    isConcurrent: true,
+    isPossible: (model) => model.isUpgraded && hasAllOps(model),
+    async run(model, site, pick) {
+      const amounts = entriesOf(model, '0.sales').map(({ amount }) => amount);
+      const failsAt = pick([null, model.serial + 2, pick([model.serial + 1, ...amounts])]);
+      modules.set(model, { revision: moduleOf(model).revision + 1, failsAt });
+      await site.stop(['fold-worker']);
+      writeModule(model, site);
+      await site.start(['fold-worker']);
+    },
+  },
+};
+
+type States = Record<string, unknown[]>;
+
+interface Expected {
+  readonly history: States;
+  readonly changed: States;
+  /** The entry at which a key of `history` has failed. */
+  readonly failed: Entry | undefined;
+}
+
+function foldSales(model: Model): Expected {
+  const { revision, failsAt } = moduleOf(model);
+  const history: States = {};
+  const changed: States = {};
+  let failed: Entry | undefined;
+  for (const entry of countedSales(model)) {
+    const { customer, amount } = entry;
+    if (amount === failsAt) failed = entry;
+    const ends = customer === failed?.customer || amount % CLOSING === 0;
+    const isChange = customer !== failed?.customer && (!ends || customer in history);
+    if (ends) delete history[customer];
+    else history[customer] = [...(history[customer] ?? [`r${revision}`]), amount];
+    const parity = (history[customer]?.length ?? 0) % 2;
+    if (isChange) changed[parity] = [...(changed[parity] ?? []), customer];
+  }
+  return { history, changed, failed };
+}
+
+export async function checkProjections(model: Model, site: Deployment): Promise<void> {
+  await check(model, site);
+  if (!model.isUpgraded) return;
+  const notes = entriesOf(model, 'notes').map(({ amount }) => amount);
+  await checkKind(site, 'notes', 'memo', notes.length > 0 ? { all: notes } : {});
+  if (model.isSplit)
+    return assert.rejects(readStates(site, '0.sales', 'history'), /: 409 .*(order|ordered)/, 'a split table');
+  if (entriesOf(model, '0.sales').length > 0) await untilPasses(() => assertRevision(model, site));
+  const { history, changed, failed } = foldSales(model);
+  await checkKind(site, '0.sales', 'history', history, failed && { key: failed.customer, event: failed.event_id });
+  await checkKind(site, '0.sales', 'changed', changed, failed && { key: null, event: failed.event_id });
+}
+
+/** Until a rebuild has ended, readers get the states of the earlier revision. */
+async function assertRevision(model: Model, site: Deployment): Promise<void> {
+  const mark = await site.get<{ revisions: Record<string, number> }>('fold-worker', '/v1/streams/0.sales/watermark');
+  same(mark.revisions['(projection) history'], moduleOf(model).revision, 'the revision of the projection');
+}
+
+interface Failure {
+  readonly key: string | null;
+  readonly event: string;
+}
+
+async function checkKind(
+  site: Deployment,
+  stream: string,
+  kind: string,
+  states: States,
+  failure?: Failure,
+): Promise<void> {
+  if (failure !== undefined) {
+    const refusal = new RegExp(`: 409 .*${failure.event}.*refused at module.mjs`);
+    await assert.rejects(readStates(site, stream, kind), refusal, `${kind}, which has failed`);
+  }
+  const found = await readStates(site, stream, kind, failure && '&failed=skip');
+  same(found, { states, failures: failure ? [failure] : [] }, `the projection ${kind}`);
+}
+
+interface Page {
+  readonly documents: { id: string; fields: { body: unknown[] } }[];
+  readonly next: string | null;
+  readonly failed?: Failure[];
+}
+
+async function readStates(site: Deployment, stream: string, kind: string, query = ''): Promise<object> {
+  const states: States = {};
+  const failures: Failure[] = [];
+  for (let after: string | null = ''; after !== null;) {
+    const page: Page = await site.get<Page>(
+      'fold-worker',
+      `/v1/streams/${stream}/documents/${kind}?after=${after}${query}`,
+    );
+    for (const { id, fields } of page.documents) states[id] = fields.body;
+    for (const { key, event } of page.failed ?? []) failures.push({ key, event });
+    after = page.next;
+  }
+  return { states, failures };
+}
+
+export async function finishProjections(model: Model, site: Deployment): Promise<void> {
+  await checkProjections(model, site);
+  if (!model.isUpgraded || model.isSplit) return;
+  // Doctor would warn of the flawed events that came with the posts.
+  if (model.strays.splice(0).length > 0) await site.tidemark('erase', 'calls', '--yes');
+  if (foldSales(model).failed === undefined) await checkHealth(model, site);
+  else assert.match((await site.run('status')).stdout, /projection history .* has failed/);
+  if (hasAllOps(model)) await site.tidemark('log', 'verify', '--views');
+}
