@@ -14,7 +14,8 @@ afterEach(() => scratch.remove());
 describe('while another process writes', () => {
   let writer: Database.Database;
   beforeEach(async () => {
-    await (await scratch.open()).close();
+    // The first real connection writes, to note the birth of the file.
+    await (await scratch.openWithThread()).close();
     writer = new Database(scratch.file);
     writer.exec('BEGIN IMMEDIATE');
   });
