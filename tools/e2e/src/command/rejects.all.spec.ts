@@ -66,5 +66,5 @@ test("the invoice's command prints no retry, no accepted reject and none of anot
   const rows = await site.tidemark(...invoice, '--month=2026-02', '--accept=rejects=4', '--json');
   expect(JSON.parse(rows)).toMatchObject({ count: 1, sum: { n: 10 } });
   const query = await site.run('query', 'eu.calls', 'usage', '--wait');
-  expect(query.stderr).toMatch(/--skip-retries --tenant eu\n.* add --invoices/);
+  expect(query.stderr).toMatch(/--skip-retries --tenant eu\n.* with --invoices/);
 }, 240_000);
