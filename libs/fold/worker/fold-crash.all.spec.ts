@@ -164,7 +164,8 @@ function dawdling(rig: Rig, random: SeededRandom): FoldWorker {
   const slowed = <Port extends object>(port: Port): Port =>
     new Proxy(port, {
       get(target, name) {
-        const member = Reflect.get(target, name) as (...args: unknown[]) => Promise<unknown>;
+        const member = Reflect.get(target, name) as ((...args: unknown[]) => Promise<unknown>) | undefined;
+        if (member === undefined) return undefined;
         return async (...args: unknown[]) => {
           await dawdle();
           const answer = await Reflect.apply(member, target, args);

@@ -17,13 +17,7 @@ export const fingerprintCases: readonly DedupeCase[] = [
   {
     title: 'DDP-9: a duplicate carries the fingerprint that was committed with its id, and never an earlier one',
     kills: 'forgetsFingerprints',
-    alsoFails: [
-      'retentionZeroEnds',
-      'lastRetentionForAll',
-      'releaseDoesNothing',
-      'keyPartsRunTogether',
-      'commitFencedByToken',
-    ],
+    alsoFails: ['retentionZeroEnds', 'lastRetentionForAll', 'releaseDoesNothing', 'keyPartsRunTogether'],
     async run({ open, time }) {
       const client = await open();
       await client.commit(await client.reserve([printed('a', HIGHEST), keyOf('b'), printed('c', 0n)], LEASE_MS), 0);
@@ -41,7 +35,13 @@ export const fingerprintCases: readonly DedupeCase[] = [
   {
     title: 'BRK-10: a marker changes only from the value that its writer has seen, and stays a committed key',
     kills: 'overwritesMarkers',
-    alsoFails: ['forgetsFingerprints', 'retentionZeroEnds'],
+    alsoFails: [
+      'forgetsFingerprints',
+      'retentionZeroEnds',
+      'commitFencedByToken',
+      'refusesRepeatedCommit',
+      'keyPartsRunTogether',
+    ],
     async run({ open, time }) {
       const client = await open();
       const marker = (id: string, fingerprint: bigint) => ({ ...keyOf(id), table: MARKER_TABLE, fingerprint });
