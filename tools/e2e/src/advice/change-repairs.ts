@@ -124,7 +124,8 @@ export const CHANGE_REPAIRS: readonly Repair[] = [
     async follow(site) {
       const usage = { ...USAGE, where: { type: [null] } };
       await site.redefine({ totals: { usage, faxes: { ...USAGE, where: { type: 'fax' } } } });
-      await site.invoice('faxes', 'fax-invoices', '--month=2025-02', '--first');
+      const options = ['--month=2025-02', '--first', '--accept=unfiltered.type'];
+      expect(await site.invoice('faxes', 'fax-invoices', ...options)).toMatchObject({ code: 0 });
     },
     usage: [LATE],
     ofOtherTotals: [FAX],

@@ -214,7 +214,9 @@ const OF_EVENTS: readonly Repair[] = [
     message: /send the event with the right amount again with a new id, then void the original/,
     manual: ['invoices.md', '[replace](corrections.md#replace-flawed-events) that event'],
     prepare: (site) => site.define({ partitions: 2, totals: { usage: { ...USAGE, latest: ['seats'] } } }),
+    begin: (site) => site.bill(1, ['--first', '--accept=missing.seats']),
     damage: (site) => site.send(...tiedCalls()),
+    options: ['--accept=missing.seats'],
     async follow(site) {
       const [right] = tiedCalls();
       await site.send({ ...right, event_id: 'resent' });
