@@ -42,6 +42,18 @@ test('LIF-18: pages are a snapshot and then changes', async () => {
   expect(await page('?prefix=c')).toMatchObject({ documents: [{ id: 'c' }], complete: true });
 });
 
+test('a POST gets the same pages, also by long poll, and reads no other route', async () => {
+  const post = (route: string) => fetch(`${fold.url}/v1/streams/${STREAM}/${route}`, { method: 'POST' });
+  await append('a');
+  const first = await page();
+  expect(await (await post('changes/events')).json()).toEqual(first);
+  const waiting = post(`changes/events?since=${first.next}&wait=50`);
+  await until(() => fold.counts.waiting !== 0);
+  await append('b');
+  expect(await (await waiting).json()).toMatchObject({ reset: false, documents: [{ id: 'b' }] });
+  expect((await post('documents/events')).status).toBe(405);
+});
+
 test('LIF-18: events are the same pages, and resume at Last-Event-ID', async () => {
   await append('a');
   const { next } = await page();
