@@ -15,9 +15,12 @@ export function joinColumns(columns: readonly Column[]): string[] | null {
   return columns.map((cells) => (cells.length === 0 ? '' : SEPARATOR + cells.join(SEPARATOR)));
 }
 
-/** The SQL that turns such a text into an array of `type`. The subquery keeps the planner from splitting it too. */
+/**
+ * The item of a select list that turns such a text into a column of `type`. In a FROM clause, Postgres would first copy
+ * each column into a store of its own. The subquery keeps the planner from splitting the text too.
+ */
 export function splitColumn(text: string, type: string): string {
-  return `(string_to_array((SELECT ${text}::text COLLATE "C"), chr(${SEPARATOR_CODE})))[2:]::${type}[]`;
+  return `unnest((string_to_array((SELECT ${text}::text COLLATE "C"), chr(${SEPARATOR_CODE})))[2:]::${type}[])`;
 }
 
 function isJoinable(cell: Column[number]): boolean {

@@ -7,14 +7,17 @@ import type { AppendOutcome } from '../port.ts';
 import { append, stage, staged, TYPES } from './append.ts';
 import { FLOOR_ABOVE, HEAD, streamLock } from './streams.ts';
 
-/** Stores the staged columns, and returns the previous head. It looks up no id, so its plan can be kept. */
+/**
+ * Parameters: stream, seen floor, number of ops. Stores the staged columns, and returns the previous head. It looks up
+ * no id, so its plan can be kept.
+ */
 const STORE_NEW = `
   WITH head AS MATERIALIZED (SELECT ${HEAD('$1')} AS seq WHERE NOT EXISTS (${FLOOR_ABOVE('$1', '$2')})),
   stored AS (
     INSERT INTO stream_ops (stream_id, seq, ${OP_COLUMN_NAMES})
-    SELECT $1, (SELECT seq FROM head) + nth, ${OP_COLUMN_NAMES}
-    FROM unnest(${OP_COLUMNS.map(({ kind }, at) => splitColumn(staged(at + 1), TYPES[kind])).join(', ')})
-    WITH ORDINALITY AS given (${OP_COLUMN_NAMES}, nth) WHERE EXISTS (SELECT FROM head))
+    SELECT $1, seq + generate_series(1, $3::integer),
+      ${OP_COLUMNS.map(({ kind }, at) => splitColumn(staged(at + 1), TYPES[kind])).join(', ')}
+    FROM head)
   SELECT seq FROM head`;
 
 const UNIQUE_VIOLATION = '23505';
@@ -59,7 +62,7 @@ export class EventAppends {
       const results = await this.#connection.write<[head: bigint]>([
         { ...stage(columns), name: 'tidemark_stage_events' },
         streamLock(1, stream),
-        { text: STORE_NEW, values: [stream, seenFloorOf(ops)], keepsPlan: true },
+        { text: STORE_NEW, values: [stream, seenFloorOf(ops), ops.length], keepsPlan: true },
       ]);
       const head = results.at(-1)?.[0]?.[0];
       return head === undefined ? null : ops.map((_, at) => ({ kind: 'stored', seq: head + BigInt(at + 1) }));
