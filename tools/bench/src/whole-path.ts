@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util';
 import { median } from './measure/median.ts';
 import { publish, PUBLISH_HELP, PUBLISH_OPTIONS, readPublishMode } from './measure/publish.ts';
 import { figure, machineLine, printJson, printMarkdown } from './measure/report.ts';
-import { fillQueue, pushBeside, timeAppend } from './whole-path/backlog.ts';
+import { fillQueue, PushesBeside, timeAppend } from './whole-path/backlog.ts';
 import type { Ids } from './whole-path/events.ts';
 import { type DiskCost, measureLarge } from './whole-path/large.ts';
 import { measurePublished, type Result, type Selection, STEADY_RATE, SYSTEMS } from './whole-path/published.ts';
@@ -38,7 +38,7 @@ Words select what is run. Where no word of a group is given, all of the group ar
            waiting  one sender, and then four, post 300 single events and wait for the total after each
            lone     the times of an idle tenant's single event
            push     the time from a push to its document, on idle services
-           backlog  the same while 10^6 events wait in the queue
+           backlog  the same while up to 10^6 events wait in the queue
            memory   the peak memory of the services with 200 MB of large events in the queue
            large    an event's write-ahead log and page reads in a large Postgres, of version 15 or later
 Ids and systems apply to batches and singly. Steady, waiting and lone run without documents.
@@ -71,8 +71,7 @@ const FULL = {
   pushes: 100,
   singly: 30_000,
   backlog: 1_000_000,
-  starts: 11,
-  besideMs: 10_000,
+  beside: { starts: 30, leadMs: 1000, laterPushes: 6 },
   largeBytes: 200e6,
   warmUp: 6000,
   steady: { leadMs: 3000, measuredMs: 5000 },
@@ -88,8 +87,7 @@ const QUICK = {
   singly: 600,
   pushes: 3,
   backlog: 10_000,
-  starts: 1,
-  besideMs: 500,
+  beside: { starts: 1, leadMs: 100, laterPushes: 2 },
   largeBytes: 2e6,
   warmUp: 600,
   steady: { leadMs: 2500, measuredMs: 2000 },
@@ -397,19 +395,24 @@ async function push(store: Store): Promise<void> {
   printMarkdown([title, ...TIME_COLUMNS], rows);
 }
 
-/** One build after the other, because a backlog keeps the machine busy. */
+/** The builds take turns, in alternating order. Only one drains its queue at a time, which keeps the machine busy. */
 async function backlog(store: Store): Promise<void> {
   const events = Math.min(sizes.backlog, selected.events ?? Infinity);
   const title = `${store}, pushes beside ${figure(events)} events`;
-  const rows: string[][] = [];
-  for (const build of builds) {
-    const system = new Tidemark(build, store);
-    const all = await fillQueue(system, BATCHES, events)
-      .then(() => pushBeside(system, sizes.starts, sizes.besideMs))
-      .finally(() => system.stop());
-    for (const [series, times] of Object.entries(all))
-      rows.push([`${build.name}, ${series} pushes`, ...timeCells(`${title}, ${series} pushes`, build, times)]);
+  const { starts, leadMs, laterPushes } = sizes.beside;
+  const systems = builds.map((build) => new Tidemark(build, store));
+  const all = systems.map((system) => new PushesBeside(system, BATCHES, events));
+  try {
+    for (const system of systems) await fillQueue(system, BATCHES, events);
+    for (let start = 0; start < starts; start++)
+      for (const pushes of start % 2 === 0 ? all : all.toReversed()) await pushes.turn(leadMs, laterPushes);
+  } finally {
+    for (const system of systems) await system.stop();
   }
+  const rows: string[][] = [];
+  for (const [nth, build] of builds.entries())
+    for (const [series, times] of Object.entries(all[nth]!.times))
+      rows.push([`${build.name}, ${series} pushes`, ...timeCells(`${title}, ${series} pushes`, build, times)]);
   printMarkdown([title, ...TIME_COLUMNS], rows);
 }
 

@@ -13,37 +13,53 @@ const DRAINING = ['fold-worker', 'relay'] as const;
 /** Posts the events while only ingest runs, so that they wait in the queue. */
 export async function fillQueue(system: Tidemark, load: Load, events: number): Promise<void> {
   await system.start(['ingest']);
+  await postEvents(system, load, events);
+}
+
+async function postEvents(system: Tidemark, load: Load, events: number): Promise<void> {
   for (let left = events; left > 0; left -= FILL_EVENTS)
     await post(system, bodiesOf(system, load, Math.min(left, FILL_EVENTS)));
 }
 
-/** Milliseconds from a push until its document was read. */
-export interface PushTimes {
-  readonly first: readonly number[];
-  readonly later: readonly number[];
-}
+/** Pushes single ops to another stream, at random times, while a system works through a full queue. */
+export class PushesBeside {
+  /** Milliseconds from a push until its document was read. */
+  readonly times = { first: [] as number[], later: [] as number[] };
+  readonly #system: Tidemark;
+  readonly #load: Load;
+  readonly #events: number;
+  #folded = 0;
 
-/**
- * Starts relay and fold-worker on a full queue. While they work through it, single ops are pushed to another stream at
- * random times. Transactions are small for a minute after a push, so each first push has a start of its own.
- */
-export async function pushBeside(system: Tidemark, starts: number, forMs: number): Promise<PushTimes> {
-  const times: number[] = [];
-  const push = async (pauseMsMin: number) => {
-    await sleep(pauseMsMin + Math.random() * PAUSE_SPREAD_MS);
-    times.push(await timeAppend(system, times.length + 1));
-  };
-  for (let start = 0; start < starts; start++) {
-    if (start > 0) await system.end(DRAINING);
+  /** The system must have `events` in its queue, and run only ingest. */
+  constructor(system: Tidemark, load: Load, events: number) {
+    this.#system = system;
+    this.#load = load;
+    this.#events = events;
+  }
+
+  /**
+   * Starts relay and fold-worker, pushes, and ends them. Transactions are small for a minute after a push, so each
+   * first push has a start of its own. The queue is refilled when half of it is gone, so every machine takes as many
+   * samples beside a backlog.
+   */
+  async turn(leadMs: number, laterPushes: number): Promise<void> {
+    const system = this.#system;
+    const waiting = system.events.count - this.#folded;
+    if (waiting < this.#events / 2) await postEvents(system, this.#load, this.#events - waiting);
     await system.start(DRAINING);
     const folded = await foldedThrough(system);
     if (folded < system.events.count) await foldedThrough(system, `?min_seq=${folded + 1}&wait=55`);
-    await push(forMs / 5);
+    this.times.first.push(await this.#push(leadMs));
+    for (let nth = 0; nth < laterPushes; nth++) this.times.later.push(await this.#push(0));
+    this.#folded = await foldedThrough(system);
+    if (this.#folded === system.events.count) console.error(`${system.name}: the backlog ended before the pushes`);
+    await system.end(DRAINING);
   }
-  const endsAtMs = performance.now() + forMs;
-  do await push(0);
-  while (performance.now() < endsAtMs && (await foldedThrough(system)) < system.events.count);
-  return { first: times.slice(0, starts), later: times.slice(starts) };
+
+  async #push(pauseMsMin: number): Promise<number> {
+    await sleep(pauseMsMin + Math.random() * PAUSE_SPREAD_MS);
+    return timeAppend(this.#system, this.times.first.length + this.times.later.length + 1);
+  }
 }
 
 async function foldedThrough(system: Tidemark, query = ''): Promise<number> {
