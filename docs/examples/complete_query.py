@@ -118,7 +118,10 @@ class Tidemark:
             )
         if intake["former_dead_letters"]:
             raise QueryFailed(f"the former broker has dead letters: set TIDEMARK_BROKER to it, and {DEAD_LETTERS_FIX}")
+        if "unread_queues" in intake:
+            raise QueryFailed("another broker may hold events: see docs/operating/alerts.md#tidemarkqueuewaiting")
         losses = [("the queue", loss) for loss in intake["queue_losses"]]
+        losses += [("another broker", intake["stranded_at"])] if "stranded_at" in intake else []
         losses += [("a restore of the log", loss) for loss in intake.get("restores", [])]
         for cause, loss in losses:
             if loss not in self.resent_losses:

@@ -18,4 +18,4 @@ export type { WebhookRequest } from './webhooks/request.ts';
 export type { Reply } from './webhooks/settle.ts';
 export { rewindToAdded } from './webhooks/start.ts';
 export { Webhooks, type WebhooksOptions } from './webhooks/webhooks.ts';
-export { QUEUE_LEASE_MS, queueLease } from './queue-leases.ts';
+export { queueLease } from './queue-leases.ts';

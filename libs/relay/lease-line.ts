@@ -1,5 +1,5 @@
+import { QUEUE_LEASE_MS } from '@tidemark/broker';
 import type { Clock } from '@tidemark/kernel';
-import { QUEUE_LEASE_MS } from './queue-leases.ts';
 
 /** Requests for leases that may be under way at once, unless the broker is slow. */
 const REQUESTS_MAX = 8;

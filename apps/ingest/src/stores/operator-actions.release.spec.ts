@@ -6,7 +6,7 @@ import path from 'node:path';
 import { type Broker, INTAKE_CONSUMER, mayHaveLost, restoresOf } from '@tidemark/broker';
 import { LONG_MS, SpecBroker, drain, operatorOf } from '@tidemark/broker/jetstream/testing';
 import { MemoryDedupeStore, MemoryDeduplicator } from '@tidemark/dedupe/testing';
-import { QueueLosses } from '@tidemark/ingest';
+import { OtherBrokers, QueueLosses } from '@tidemark/ingest';
 import { ManualTime, SeededRandom, until } from '@tidemark/kernel/testing';
 import { Metrics, parseSettings } from '@tidemark/service-kit';
 import { type Server, natsForClusters, startServices } from '@tidemark/tools-services';
@@ -64,6 +64,7 @@ test.each(SEEDS)('BRK-10: every loss names its tenant, and nothing else is a los
 
 class Site {
   readonly #spec = new SpecBroker(server.endpoint, { reconnectWaitMs: 10 });
+  readonly #identities = new SeededRandom(2);
   readonly #clock = new ManualTime();
   readonly #random: SeededRandom;
   readonly #ids: MemoryDedupeStore;
@@ -151,7 +152,8 @@ class Site {
     // The watch only logs a failed check, which must not pass for one that found nothing.
     const expectNoError = (fields: object) => expect(fields).not.toHaveProperty('err');
     const log = { info() {}, warn: expectNoError, error: expectNoError } as never;
-    this.#watch = new QueueWatch({ broker, losses, tenants, log, metrics: new Metrics('ingest') });
+    const otherBrokers = new OtherBrokers({ broker, deduplicator, clock: this.#clock, random: this.#identities });
+    this.#watch = new QueueWatch({ broker, losses, otherBrokers, tenants, log, metrics: new Metrics('ingest') });
     this.#broker = broker;
   }
 

@@ -17,6 +17,7 @@ class Rig {
   readonly metrics = new Metrics('ingest');
   tenants = ['acme'];
   findings: QueueFinding[] | Fault = [];
+  checkOtherBrokers = async () => {};
   readonly watch: QueueWatch;
 
   constructor() {
@@ -35,6 +36,7 @@ class Rig {
     this.watch = new QueueWatch({
       broker,
       losses: { check: async () => {} },
+      otherBrokers: { check: () => this.checkOtherBrokers() },
       metrics,
       log: log as never,
       tenants: () => this.tenants,
@@ -150,4 +152,13 @@ test.each([
   await rig.watch.look();
   expect(partitionsOf('acme')).toEqual([2, 2]);
   expect(rig.watch.warnings()).toEqual([]);
+});
+
+test('the start waits for a check that may yet succeed, but not for one that cannot', async () => {
+  const rig = new Rig();
+  rig.checkOtherBrokers = () => Promise.reject(new Fault('conflict', 'busy'));
+  await expect(rig.watch.checkAtStart()).rejects.toMatchObject({ code: 'unavailable' });
+  rig.checkOtherBrokers = () => Promise.reject(new Fault('misconfigured', 'denied'));
+  await rig.watch.checkAtStart();
+  expect(rig.lines).toEqual(['warn: cannot check the queues for lost events; will retry']);
 });

@@ -1,18 +1,20 @@
 import { type Broker, type QueueFinding, type QueueStats, queuesOf, statsByTenant } from '@tidemark/broker';
-import type { QueueLosses, Tables, TenantLookup } from '@tidemark/ingest';
-import { Fault, type Sleeper, asFault } from '@tidemark/kernel';
+import type { OtherBrokers, QueueLosses, Tables, TenantLookup } from '@tidemark/ingest';
+import { Fault, type FaultCode, type Sleeper, asFault } from '@tidemark/kernel';
 import type { Metrics, ServiceContext } from '@tidemark/service-kit';
 import { parsePartitionName, streamName, tenantOfQueue } from '@tidemark/wire';
 
 interface QueueWatchOptions extends Pick<ServiceContext, 'log' | 'metrics'> {
   readonly broker: Pick<Broker, 'verifyQueues' | 'queues' | 'statsOf'>;
   readonly losses: Pick<QueueLosses, 'check'>;
+  readonly otherBrokers: Pick<OtherBrokers, 'check'>;
   /** Returns the tenants whose queues are measured. */
   readonly tenants: () => readonly string[];
 }
 
 const CHECK_EVERY_MS = 15_000;
 const LAST_CHECK_MS_MAX = 1000;
+const TRANSIENT: readonly FaultCode[] = ['unavailable', 'unknown_outcome', 'conflict'];
 
 /**
  * Checks the queues periodically: how full they are, and whether their configuration still gives what this service
@@ -77,18 +79,33 @@ export class QueueWatch {
 
   /** Never rejects: the queues are also measured while the id store is unreachable. */
   async checkLosses(): Promise<void> {
-    const { broker, losses, tenants, log } = this.#options;
-    await queuesOf(broker, tenants())
-      // The broker does not list a tenant's queue while it is deleted.
-      .then((queues) => losses.check([...new Set([...queues, ...tenants()])]))
-      .catch((thrown: unknown) => {
-        log.warn({ err: asFault(thrown) }, 'cannot check the queues for lost events; will retry');
-      });
+    await this.#compareWithIds().catch((thrown: unknown) => this.#warnUnchecked(thrown));
+  }
+
+  /** Rejects with `unavailable` if another attempt may succeed. A lasting fault must not stop all tenants. */
+  async checkAtStart(): Promise<void> {
+    await this.#compareWithIds().catch((thrown: unknown) => {
+      const { code, message } = asFault(thrown);
+      if (TRANSIENT.includes(code)) throw new Fault('unavailable', `cannot check the queues: ${message}`);
+      this.#warnUnchecked(thrown);
+    });
   }
 
   /** Saves where the queues end after the last request, unless a store is too slow. */
   async finish(sleeper: Sleeper): Promise<void> {
     await Promise.race([this.checkLosses(), sleeper.sleep(LAST_CHECK_MS_MAX)]);
+  }
+
+  async #compareWithIds(): Promise<void> {
+    const { broker, losses, otherBrokers, tenants } = this.#options;
+    // The broker does not list a tenant's queue while it is deleted.
+    const queues = [...new Set([...(await queuesOf(broker, tenants())), ...tenants()])];
+    await losses.check(queues);
+    await otherBrokers.check(queues);
+  }
+
+  #warnUnchecked(thrown: unknown): void {
+    this.#options.log.warn({ err: asFault(thrown) }, 'cannot check the queues for lost events; will retry');
   }
 
   #restrict(tenant: string, lookup: TenantLookup): TenantLookup {

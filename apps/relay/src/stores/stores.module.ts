@@ -5,6 +5,7 @@ import type { AnnounceErasure, EventLog } from '@tidemark/relay';
 import type { WritableOpLog } from '@tidemark/stores/op-log';
 import { ANNOUNCE_ERASURE, LIFETIME, REGISTRY, RETENTION } from '../tokens.ts';
 import type { openLifetime } from './open-lifetime.ts';
+import type { UnreadQueues } from './unread-queues.ts';
 
 /** The open stores of a relay. Modules build their flows from them, and specs replace them with memory models. */
 export abstract class RelayStores {
@@ -28,6 +29,7 @@ export abstract class Queues {
   /** The broker that was used before, if it still holds events. */
   abstract readonly former: Broker | null;
   abstract countFormerLetters(tenant: string): Promise<bigint>;
+  abstract findUnread(tenant: string): Promise<UnreadQueues>;
 }
 
 @Global()

@@ -511,7 +511,8 @@ const OF_UNSTORED: readonly Repair[] = [
   },
   {
     title: 'an ingest with a stray queue',
-    cause: null,
+    cause: 'queue-losses',
+    message: /an ingest with the same id store had events in another broker/,
     manual: ['operating/alerts.md', 'run one more relay with the wrong queue and the right log'],
     store: 'postgres',
     async damage(site) {
@@ -519,11 +520,11 @@ const OF_UNSTORED: readonly Repair[] = [
       site.set({ TIDEMARK_BROKER: 'embedded', TIDEMARK_DATA: site.path('stray') });
       await site.start(['ingest']);
       await site.send(EXTRA);
-    },
-    async follow(site) {
       await site.stop(['ingest']);
       site.set({ TIDEMARK_BROKER: 'postgres', TIDEMARK_DATA: site.path('data') });
       await site.start(['ingest']);
+    },
+    async follow(site) {
       const relay = await site.addReplica('relay', { TIDEMARK_BROKER: 'embedded', TIDEMARK_DATA: site.path('stray') });
       await untilPasses(async () => {
         const response = await fetch(`${relay.url}/v1/intake?wait=5`);
@@ -531,6 +532,7 @@ const OF_UNSTORED: readonly Repair[] = [
       });
       await relay.process.stop();
     },
+    accept: 'queue-losses=1',
     usage: [EXTRA],
   },
   {
@@ -691,7 +693,6 @@ const OF_ERASURES: readonly Repair[] = [
   {
     title: 'an erased record after a return to a former broker',
     cause: null,
-    manual: ['operating/running.md', 'so give their records new ids'],
     store: 'postgres',
     async damage(site) {
       await site.send(EXTRA);
@@ -700,10 +701,9 @@ const OF_ERASURES: readonly Repair[] = [
       await site.eraseAndImport([JANUARY, FEBRUARY]);
       await site.untilFolded();
       await restartWith(site, { TIDEMARK_BROKER: 'postgres', NATS_URL: '' });
-      expect(await site.send(EXTRA)).toMatchObject({ duplicates: 1 });
     },
-    follow: (site) => site.send(RESENT),
-    usage: [RESENT],
+    follow: (site) => site.send(EXTRA, FEBRUARY),
+    usage: [EXTRA],
   },
   {
     title: 'a wrong erasure',

@@ -1,9 +1,9 @@
 /** What the tests of many tenants and relays share. */
-import type { Broker } from '@tidemark/broker';
+import { type Broker, QUEUE_LEASE_MS } from '@tidemark/broker';
 import { type PostgresQueues, connectPostgresBroker } from '@tidemark/broker/postgres';
 import { until } from '@tidemark/kernel/testing';
 import { MemoryOpStore, readAll } from '@tidemark/op-store/testing';
-import { Intake, QUEUE_LEASE_MS } from '@tidemark/relay';
+import { Intake } from '@tidemark/relay';
 import { routerOf } from '@tidemark/relay/testing';
 import { closedAfterTest } from '../testing/lifetime-places.ts';
 import { metrics, publish, world } from './queue-order.ts';

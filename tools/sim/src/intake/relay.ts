@@ -1,7 +1,7 @@
-import { announceErasure, type Broker, type Lease, type QueueConsumer } from '@tidemark/broker';
+import { announceErasure, type Broker, type Lease, type QueueConsumer, QUEUE_LEASE_MS } from '@tidemark/broker';
 import { BatchSize, Fault } from '@tidemark/kernel';
 import { type AppendOutcome, Layouts, type OpStore } from '@tidemark/op-store';
-import { DeadLetterService, type EraseOptions, eraseStream, Intake, QUEUE_LEASE_MS, queueLease } from '@tidemark/relay';
+import { DeadLetterService, type EraseOptions, eraseStream, Intake, queueLease } from '@tidemark/relay';
 import { routerOf } from '@tidemark/relay/testing';
 import type { Op } from '@tidemark/wire';
 import { overriding } from '../partitions/world.ts';
