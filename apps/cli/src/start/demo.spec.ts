@@ -10,7 +10,7 @@ test.each([
 ])('the table for %s', async (_, isSample, notes) => {
   const env = { TIDEMARK_DATA: mkdtempSync(path.join(os.tmpdir(), 'tidemark-data-')) };
   const tables = giveTotal(env, isSample)!;
-  const found = await meteringNotes(env);
+  const found = await meteringNotes({ ...env, TIDEMARK_TABLES_DIR: tables });
   for (const folder of [tables, env.TIDEMARK_DATA]) rmSync(folder, { recursive: true });
   expect(found).toMatchObject(notes);
 });

@@ -15,7 +15,7 @@ import { giveTotal, playDemo, type Urls } from './demo.ts';
 import { describeEnvFile } from '../config.ts';
 import { openInput } from '../input/input.ts';
 import { startProblems } from './start-rules.ts';
-import { serviceEnv, Supervisor } from './supervisor.ts';
+import { serviceEnv, type Supervised, Supervisor } from './supervisor.ts';
 import { healthOf } from '../health/survey.ts';
 import { complain, EXIT, Problem, say, usage, withProgress } from '../kit/terminal.ts';
 import { welcome } from './welcome.ts';
@@ -74,8 +74,12 @@ async function runDemo(call: Call): Promise<number> {
   const [file] = call.args;
   const input = file === undefined ? undefined : openInput(file, call.flags.has('demo') ? '--demo: ' : '');
   const tables = giveTotal(env, input === undefined);
+  // Ingest does not get this folder. It would miss it at a later start on the same data, and take no events.
+  const services = THREE.map((service) =>
+    service === SERVICES.fold && tables !== null ? { ...service, env: { TIDEMARK_TABLES_DIR: tables } } : service,
+  );
   try {
-    const code = await supervise(call, env, THREE, () => playDemo(urlsOf(env), input, call.json));
+    const code = await supervise(call, env, services, () => playDemo(urlsOf(env), input, call.json));
     if (own !== null) removeHeldFolder(own);
     return code;
   } catch (error) {
@@ -110,7 +114,7 @@ const urlsOf = (env: NodeJS.ProcessEnv): Urls => ({
 async function supervise(
   call: Call,
   env: NodeJS.ProcessEnv,
-  services: readonly Listener[],
+  services: readonly Supervised[],
   work: () => Promise<number>,
 ): Promise<number> {
   const apps = await call.host.apps();

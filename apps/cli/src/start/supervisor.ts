@@ -29,6 +29,9 @@ interface Child {
   readonly gone: Promise<string>;
 }
 
+/** `env` has the settings that only this service gets. */
+export type Supervised = Listener & { readonly env?: NodeJS.ProcessEnv };
+
 /** Runs the services as child processes. Their logs go to files, their warnings and errors also to the terminal. */
 export class Supervisor {
   readonly #host: Host;
@@ -47,7 +50,7 @@ export class Supervisor {
   }
 
   /** Resolves when the service is ready. */
-  async start(service: Listener, apps: string, logs: string): Promise<void> {
+  async start(service: Supervised, apps: string, logs: string): Promise<void> {
     const { app } = service;
     // The service gets its own process group, so that signals reach it only through us. The IPC channel stops it when
     // we are gone.
@@ -55,7 +58,7 @@ export class Supervisor {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       detached: true,
       windowsHide: true,
-      env: { NODE_COMPILE_CACHE: this.#host.compileCache, ...this.#env },
+      env: { NODE_COMPILE_CACHE: this.#host.compileCache, ...this.#env, ...service.env },
     });
     child.once('error', ({ message }) => this.#failure.reject(new Problem(`cannot start ${app}: ${message}`)));
     this.#keepLog(app, child.stdout as Readable, path.join(logs, `${app}.log`));
