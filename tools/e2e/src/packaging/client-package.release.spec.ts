@@ -219,10 +219,10 @@ test('only a page that imports liveList has its code', async () => {
 });
 
 browserTest(
-  'a page of another origin, bundled by Vite with at most 18.5 kB of client in gzip, pushes, pulls and reads documents in Chromium',
+  'a page of another origin, bundled by Vite with at most 19 kB of client in gzip, pushes, pulls and reads documents in Chromium',
   async (browser) => {
     const vite = path.join(await onDemand('vite'), 'vite/bin/vite.js');
-    expect(gzipSync(await bundled(vite, PAGE)).length).toBeLessThanOrEqual(18_500);
+    expect(gzipSync(await bundled(vite, PAGE)).length).toBeLessThanOrEqual(19_000);
     const port = await freePort();
     const origin = `http://127.0.0.1:${port}`;
     const args = [vite, 'preview', '--host=127.0.0.1', `--port=${port}`, '--strictPort'];

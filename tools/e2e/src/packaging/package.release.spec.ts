@@ -80,6 +80,7 @@ beforeAll(async () => {
 afterEach(async () => {
   await services?.destroy(machine);
   services = undefined;
+  rmSync(machine.env.TIDEMARK_DATA!, { recursive: true, force: true });
 });
 afterAll(() => machine.remove());
 
