@@ -167,6 +167,11 @@ export class Partitions {
     return this.#tables.get(stream) ?? stream;
   }
 
+  /** The tables of the partitions that were looked up. */
+  get splitTables(): ReadonlySet<string> {
+    return new Set(this.#tables.values());
+  }
+
   /** For callers that cannot wait. `unknown`: the name is like a partition's, and no lookup has confirmed that. */
   cachedRulesOf(stream: string): Rules | 'unknown' {
     if (!this.#tables.has(stream) && parsePartitionName(stream) !== null) return 'unknown';

@@ -1,3 +1,4 @@
+import { READS_REFUSED } from '@tidemark/kernel';
 import { MemoryViews } from '@tidemark/views/testing';
 import { writeLayout } from '@tidemark/op-store/testing';
 import { ChangePages } from '../changes/pages.ts';
@@ -193,11 +194,25 @@ describe('reads are refused', () => {
   test('PRJ-2: of a split table, and of each partition', async () => {
     const { rig } = await folded('a1');
     const [partition] = await writeLayout(rig.opStore, STREAM, 2);
-    const { rest, read } = rig.deploy(MODULE);
+    const { worker, rest, read } = rig.deploy(MODULE);
     await rig.post('a2', partition);
     await rest();
+    expect(worker.status().mismatches).toEqual([expect.stringContaining('"0.events" is split')]);
     const cause = refused('no common order');
     expect([await read('account', 'a'), await read('length', '1', partition)]).toEqual([cause, cause]);
+  });
+
+  test('PRJ-2: after a void that cannot be applied, until it is undone', async () => {
+    const { rig, worker, rest, read } = await folded('a1');
+    await rig.opStore.erase(STREAM);
+    const entry = { where: '{"add":"1"}', arrivedFrom: null, arrivedTo: '2027-01-01T00:00:00.000Z' };
+    rig.setFile(STREAM, { revision: 2, void: [entry] });
+    await rest();
+    expect(await read('account', 'a')).toEqual(refused('"void" list: .* undo the change'));
+    expect(worker.totals.warnings()).toContainEqual(expect.stringMatching(`^${READS_REFUSED}.* undo the change`));
+    rig.setFile(STREAM, { revision: 3 });
+    await rest();
+    expect([await read('account', 'a'), worker.totals.warnings()]).toEqual(['1', []]);
   });
 
   test('PRJ-2: if ops were deleted before the projection began', async () => {
@@ -229,6 +244,21 @@ describe('PRJ-3: a key whose fold has failed', () => {
     expect(worker.status().failed.map(({ kind }) => kind)).toEqual(['account', 'length']);
     expect(JSON.stringify(rig.logged)).toMatch(/^(?!.*no such entry).*a projection failed/);
     expect(await rig.countedEvents()).toBe(8);
+  });
+
+  test('names an erasure and a new import as its cure once ops were deleted', async () => {
+    const { rig, read } = await folded('a1 c1 c!');
+    await rig.opStore.erase(STREAM);
+    expect(await read('account', 'c')).toEqual(refused('no rebuild can end that: .* run tidemark erase, and import'));
+    const corrected = rig.deploy(
+      { projections: [{ ...ACCOUNT, fold: (state: string | null) => `${state ?? ''}+` }, LENGTH] },
+      'b',
+    );
+    await corrected.operator.erase(STREAM, 3n);
+    await rig.post('a1 c1 c!');
+    await corrected.rest();
+    expect([await corrected.read('account', 'c'), await corrected.read('length', '2')]).toEqual(['++', 1]);
+    expect(corrected.worker.status()).toMatchObject({ failed: [], mismatches: [] });
   });
 
   test('ends a list, unless the reader skips it or has another prefix', async () => {
