@@ -36,6 +36,6 @@ function without(
   const failedKinds = notes?.failedKinds?.filter((failed) => failed !== kind);
   return {
     revisions: { ...revisions, projections: { ...entry, kinds, module, removed: [...entry.removed, kind].sort() } },
-    notes: notes && { ...notes, failedKinds, pausedAt: kinds.size > 0 ? notes.pausedAt : undefined },
+    notes: notes && { ...notes, failedKinds, ...(kinds.size === 0 && { pausedAt: undefined, lostAfter: undefined }) },
   };
 }

@@ -1,4 +1,5 @@
 /** What an operator does with projections, on the built services. */
+import { DatabaseSync } from 'node:sqlite';
 import { LAST_RELEASE } from '@tidemark/tools-services';
 import { CallsSite, calls } from '../partitions/job.ts';
 import { untilPasses } from '../testing/deployment.ts';
@@ -71,6 +72,18 @@ test('PRJ-3: a failed key shows everywhere, and a void ends that, in a table wit
   expect(await site.run('table', 'partition', 'calls', '2', '--yes')).toMatchObject({
     stderr: like('a projection needs'),
   });
+  await restart(site, { FOLD_REDUCERS: '' });
+  await site.tidemark('fold', 'remove', 'spent');
+  await site.tidemark('table', 'partition', 'calls', '2', '--yes');
+  let sent = 6;
+  await untilPasses(async () => {
+    await site.send(calls(sent, ++sent));
+    expect(await site.ends()).toHaveProperty('partitions', 2);
+  });
+  await restart(site, { FOLD_REDUCERS: writeModule(site, 'first') });
+  await untilPasses(async () =>
+    expect(await site.run('doctor')).toMatchObject({ code: 1, stdout: like('refused, because "0.calls" is split') }),
+  );
 });
 
 test('PRJ-4, OPS-5: an edited import is refused or accepted, and after a removal the last release folds on', async () => {
@@ -93,11 +106,46 @@ test('PRJ-4, OPS-5: an edited import is refused or accepted, and after a removal
   delete site.env.FOLD_REDUCERS;
   delete site.env.FOLD_SAME_CODE;
   await restart(site, {});
-  expect(await site.tidemark('fold', 'remove', 'spent')).toContain('removed from 1 stream');
-  await site.switchTo(await buildRelease(LAST_RELEASE));
   await site.send(calls(9, 12));
   await site.expectTotal(12, '--min-seq', '12');
+  await site.stop(['fold-worker']);
+  using views = new DatabaseSync(site.path('data/views.sqlite'));
+  // Only a restore after a deletion would write the second note.
+  views.exec(`UPDATE marks SET revisions = replace(revisions, '["(paused)","9"]', '["(paused)","9"],["(lost)","6"]')`);
+  const notes = () => JSON.stringify(views.prepare('SELECT revisions FROM marks').all()).match(/\((paused|lost)\)/g);
+
+  const [current, last] = [site.build, await buildRelease(LAST_RELEASE)];
+  await site.switchTo(last);
+  await site.send(calls(12, 15));
+  await untilPasses(async () => expect(await site.tidemark('fold', 'status')).toMatch(/0\.calls.*others/));
+  expect((await site.fetch('fold-worker', '/v1/streams/0.calls/totals/per_customer?min_seq=15')).status).toBe(504);
+  await site.expectTotal(12);
+  expect(notes()).toEqual(['(paused)', '(lost)']);
+
+  await site.switchTo(current);
+  expect(await site.tidemark('fold', 'remove', 'spent')).toContain('removed from 1 stream');
+  await site.switchTo(last);
+  await site.send(calls(15, 18));
+  await site.expectTotal(18, '--min-seq', '18');
   expect(await site.get('fold-worker', '/v1/streams/0.calls/watermark')).toMatchObject({ epoch: 1, build: null });
+  expect(notes()).toBeNull();
+});
+
+test('PRJ-4: a lower revision stops the totals with the cause, and a higher one ends that', async () => {
+  await using site = await CallsSite.on('sqlite');
+  site.writeTable({ ordered: true });
+  site.set({ FOLD_REDUCERS: writeModule(site, 'second', { revision: 2, rate: '100' }) });
+  await site.start();
+  await site.send(calls(0, 6));
+  await site.expectTotal(6, '--min-seq', '6');
+  await restart(site, { FOLD_REDUCERS: writeModule(site, 'first') });
+  await site.send(calls(6, 9));
+  const stuck = /0\.calls is stuck .* totals wait for .* newer[^]* give the old code a higher revision/;
+  await untilPasses(async () => expect((await site.run('doctor')).stdout).toMatch(stuck));
+  expect((await site.fetch('fold-worker', '/v1/streams/0.calls/totals/per_customer?min_seq=9')).status).toBe(504);
+  await restart(site, { FOLD_REDUCERS: writeModule(site, 'third', { revision: 3 }) });
+  await site.expectTotal(9, '--min-seq', '9');
+  expect(await read(site.urls.fold, 'c2?min_seq=9&wait=55')).toBe(15);
 });
 
 describe('with servers', () => {
@@ -136,6 +184,59 @@ describe('with servers', () => {
       expect(await ownWrite(next.url)).toBe(100 * sent);
     },
   );
+
+  test('PRJ-4: with FOLD_SAME_CODE, a rolling update adds a projection beside a reducer in code', async () => {
+    await using site = await CallsSite.on('postgres', servers);
+    site.writeTable({ ordered: true });
+    const reducers = `[{ domain: 'event', revision: 1, reduce: ({ seq, op }) => ({ kind: 'folded', changes: [{
+      effect: 'register', kind: 'last', id: 'call', field: 'body', shape: 'register', member: '', rule: 'higher',
+      value: op.value, version: { rank: 0n, lamport: seq, site: 0n, seq } }] }) }]`;
+    site.set({ FOLD_REDUCERS: site.write('first.mjs', `export default { reducers: ${reducers} };`) });
+    await site.start();
+    let sent = 0;
+    const lastCall = async (worker: string) => {
+      const op = await post(site, { event_id: `own-${++sent}`, customer: 'own', seconds: sent });
+      const response = await fetch(`${worker}/v1/streams/0.calls/documents/last/call?min_op=${op}&wait=55`);
+      expect(await response.json()).toMatchObject({ fields: { body: { seconds: sent } } });
+    };
+    const [old, oldUrl] = [site.service('fold-worker'), site.urls.fold];
+    await lastCall(oldUrl);
+    const spent = `{ kind: 'spent', table: 'calls', revision: 1, key: () => 'all', fold: (state) => (state ?? 0) + 1 }`;
+    const source = `export default { reducers: ${reducers}, projections: [${spent}] };`;
+    site.set({ FOLD_REDUCERS: site.write('second.mjs', source) });
+    const [, FOLD_SAME_CODE] = (await site.tidemark('fold', 'same-code')).trim().split('=');
+    const next = await site.addReplica('fold-worker', { FOLD_SAME_CODE });
+    for (let round = 0; round < 5; round++) for (const worker of [oldUrl, next.url]) await lastCall(worker);
+    await old.stop();
+    await lastCall(next.url);
+    expect(await read(next.url, `all?min_seq=${sent}&wait=55`)).toBe(sent);
+  });
+
+  test.each(['sqlite', 'postgres'] as const)('FLD-8: on %s, a filter finds states by their index', async (store) => {
+    await using site = await CallsSite.on(store, servers);
+    site.writeTable({ ordered: true });
+    const line = `{ kind: 'line', table: 'calls', revision: 1, key: ({ data }) => data.lines,
+      fold: (state, { data }) => (data.status ? { status: data.status } : null) }`;
+    const source = `export default { projections: [${line}], indexes: [{ kind: 'line', field: 'status' }] };`;
+    site.set({ FOLD_REDUCERS: site.write('module.mjs', source) });
+    await site.start();
+    await site.service('fold-worker').logs(({ message }) => message === 'indexes are ready');
+    // Without the index, the first page would end among these 6,000 states.
+    for (const letter of 'abcdef')
+      await post(site, {
+        event_id: letter,
+        status: 'idle',
+        lines: Array.from({ length: 1000 }, (_, nth) => letter + nth),
+      });
+    const busyAfter = async (event: object) => {
+      const query = new URLSearchParams({ where: '{"status":"busy"}', min_op: await post(site, event), wait: '55' });
+      const route = `/v1/streams/0.calls/documents/line?${query}`;
+      return (await site.get<{ documents: { id: string }[] }>('fold-worker', route)).documents.map(({ id }) => id);
+    };
+    expect(await busyAfter({ event_id: 1, status: 'busy', lines: ['x', 'y', 'z'] })).toEqual(['x', 'y', 'z']);
+    expect(await busyAfter({ event_id: 2, status: 'idle', lines: ['x'] })).toEqual(['y', 'z']);
+    expect(await busyAfter({ event_id: 3, lines: ['y'] })).toEqual(['z']);
+  });
 
   test('PRJ-3: on DynamoDB, a full document is refused until its parked op is dropped', async () => {
     await using site = await CallsSite.on('dynamodb', servers);

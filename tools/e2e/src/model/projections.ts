@@ -1,10 +1,11 @@
 // The usual actions, while the fold-worker has projections. Their states list what they have taken, so they show an
 // entry that is lost, repeated or misplaced.
 import { strict as assert } from 'node:assert';
+import { isDeepStrictEqual } from 'node:util';
 import { type Deployment, untilPasses } from '../testing/deployment.ts';
 import { ACTIONS, type Action } from './actions.ts';
 import { check, checkHealth, same } from './check.ts';
-import { type Entry, type Model, STREAMS, countedSales, entriesOf, has } from './model.ts';
+import { type Entry, type Model, STREAMS, countedSales, entriesOf, fileOf, has, shownOf } from './model.ts';
 
 /** One version of the module in FOLD_REDUCERS. */
 interface Module {
@@ -103,6 +104,8 @@ export async function checkProjections(model: Model, site: Deployment): Promise<
   await checkKind(site, 'notes', 'memo', notes.length > 0 ? { all: notes } : {});
   if (model.isSplit)
     return assert.rejects(readStates(site, '0.sales', 'history'), /: 409 .*(order|ordered)/, 'a split table');
+  if (!isDeepStrictEqual(shownOf(model).voids, fileOf(model).voids))
+    return untilPasses(() => assert.rejects(readStates(site, '0.sales', 'history'), /: 409 .*void.* ops were deleted/));
   if (entriesOf(model, '0.sales').length > 0) await untilPasses(() => assertRevision(model, site));
   const { history, changed, failed } = foldSales(model);
   await checkKind(site, '0.sales', 'history', history, failed && { key: failed.customer, event: failed.event_id });
