@@ -70,3 +70,7 @@ test.each([
     expect(new Concerns({ period }).includes(Date.parse(arrival), JSON.stringify({ time }))).toBe(concerns);
   },
 );
+
+test('QRY-8: a record with true concerns a total that spells it "t"', () => {
+  expect(new Concerns({ where: '{"paid":["t",false]}' }).includes(0, '{"paid":true}')).toBe(true);
+});
