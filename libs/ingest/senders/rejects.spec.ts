@@ -210,9 +210,9 @@ describe('a body that is refused as a whole', () => {
     ['UTF-16', 'json', Buffer.from('\uFEFF[{"writeKey":"the-token"}]', 'utf16le')],
     ['gzip without its header', 'json', gzipSync('[{"writeKey":"the-token"}]')],
     ['a whole envelope for another format', 'json', '{"writeKey":"the-token","batch":[]}'],
-  ])('SND-5: %s leaves one reject a day, without the body and its write key', async (_, format, body) => {
+  ])('SND-5: %s leaves a reject each time, without the body and its write key', async (_, format, body) => {
     serve(format);
-    for (const ms of [0, 0, DAY_MS]) {
+    for (const ms of [0, 1]) {
       await world.time.advance(ms);
       expect((await send(body)).status).toBe(400);
     }

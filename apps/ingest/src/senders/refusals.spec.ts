@@ -68,10 +68,22 @@ describe('SND-1: a table with totals', () => {
     ['too many bytes', TOO_LARGE, {}, 413],
     ['another content type', '[]', { 'content-type': 'text/plain' }, 415],
     ['an unknown encoding', '[]', DEFLATE, 415],
-  ])('keeps one reject of the requests with %s', async (_, body, headers, status) => {
-    for (const attempt of [1, 2])
-      expect([attempt, await post('/v1/in/0/billed', body, headers)]).toEqual([attempt, status]);
-    expect(await ingest.stored()).toBe(1n);
+  ])('keeps a reject of each request with %s', async (_, body, headers, status) => {
+    for (const count of [1n, 2n]) {
+      expect([await post('/v1/in/0/billed', body, headers), await ingest.stored()]).toEqual([status, count]);
+      await ingest.time.advance(1);
+    }
+  });
+
+  test.each([
+    ['too many bytes', TOO_LARGE, {}],
+    ['an unknown encoding', '[]', DEFLATE],
+  ])('responds to %s with a 503 if the reject cannot be kept, so that the sender retries', async (_, body, more) => {
+    await ingest.broker.openQueue('0', 1n);
+    const headers = { 'content-type': 'application/json', ...more };
+    const response = await fetch(`${ingest.url}/v1/in/0/billed`, { method: 'POST', body, headers });
+    expect([response.status, response.headers.has('retry-after'), await ingest.stored()]).toEqual([503, true, 0n]);
+    expect(await response.json()).toEqual({ error: 'service unavailable' });
   });
 
   test.each([

@@ -49,7 +49,7 @@ function sendingFlawed(flaws: readonly Flaw[], weight: number): Action {
   return { weight, isConcurrent: true, run: (model, site, pick) => sendFlawed(model, site, pick, pick(flaws)) };
 }
 
-/** A mishap of a sender that leaves one reject a day, and so is reported only the first time. */
+/** A mishap of a sender, once in a sequence, because events without an id leave only one reject a day. */
 function reportedOnce(mishap: string, cause: (like: Usage, site: Deployment) => Promise<unknown>): Action {
   return {
     weight: 2,

@@ -101,7 +101,7 @@ export interface Meter {
   silentPeriod: number | null;
   /** The previous release has folded a record with a renamed field, which only a rebuild reports. */
   hasUncountedFlaw: boolean;
-  /** The mishaps that have left their one reject of the day. */
+  /** The mishaps that the sequence has had. */
   readonly reported: Set<string>;
   readonly invoices: { passed: number; accepted: number };
 }
