@@ -133,6 +133,17 @@ export const leaseCases: readonly BrokerCase[] = [
       equal(await b.leaseOwner('intake'), 'a');
     },
   },
+  {
+    title: 'BRK-10: the name of an owner can be as long as the longest list of losses',
+    kills: 'ownerIsTruncated',
+    alsoFails: ['oneLeaseForAllNames'],
+    async run(harness) {
+      const [a, b] = await twoBrokers(harness);
+      const owner = Array.from({ length: 50_000 }, (_, nth) => nth).join(' ');
+      ok(await a.acquireLease('intake', owner, LONG_MS));
+      ok((await b.leaseOwner('intake')) === owner, 'the name is whole');
+    },
+  },
 ];
 
 async function twoBrokers(harness: BrokerHarness): Promise<[Broker, Broker]> {

@@ -76,6 +76,13 @@ export const leaseMutants: Readonly<Record<string, MemoryParts>> = {
       }
     },
   ),
+  ownerIsTruncated: withLeases(
+    class extends MemoryLeases {
+      override owner(name: string): string | null {
+        return super.owner(name)?.slice(0, 65_535) ?? null;
+      }
+    },
+  ),
   releaseFreesOthers: withLeases(
     class extends MemoryLeases {
       override release(name: string): void {
