@@ -1,9 +1,25 @@
 // The rules of time zones come with Node, so an update can change the offset with which stored groups were formed.
 import { type Periods, remembered } from '../totals/periods.ts';
 import type { Total } from '../totals/total.ts';
-import type { GroupKey } from './plan.ts';
+import type { GroupKey, QueryPlan } from './plan.ts';
 
 const WALL_TIME_CHARS = 'YYYY-MM-DDThh:mm:ss'.length;
+const HOUR_MS = 3_600_000;
+
+/**
+ * Extends each range outside UTC by an hour, in whole periods of the total that is read. If other rules have moved only
+ * the end of a range, its last events are in the group after it.
+ */
+export function extendRanges(plan: QueryPlan): QueryPlan {
+  const { total, rollup } = plan;
+  const filters = plan.filters.map((filter, at) => {
+    if (filter?.kind !== 'range' || filter.toMs === Infinity) return filter;
+    const periods = (rollup ? rollup.total.by[rollup.positions[at]!] : total.by[at])!.periods!;
+    const end = periods.identity === 'fixed' ? null : periods.firstStartFrom(filter.toMs + HOUR_MS);
+    return end === null ? filter : { ...filter, toMs: Date.parse(end) };
+  });
+  return { ...plan, filters };
+}
 
 /** Recognises the groups that other rules have named. Their events near a bound may belong to the next period. */
 export class OldRules {

@@ -57,8 +57,6 @@ class Choices {
   }
 }
 
-const isOfZoneRules = (warning: string): boolean => warning.includes('"zone-rules"');
-
 /** Also checks that the comparison is not idle: many queries must have read a rollup, and many must have warnings. */
 export async function compareWithRollups(views: Views, seeds: number, queriesPerSeed: number): Promise<void> {
   let fromRollups = 0;
@@ -82,10 +80,7 @@ export async function compareWithRollups(views: Views, seeds: number, queriesPer
       const asked = { seed, by: total.by, oldRules, parameters, claim };
       const expected = await tables.queryPlain(query);
       const { response, kinds } = await tables.queryWithRollups(query);
-      // A month keeps its name if the rules differ only on its later days, so only the days then warn of old rules.
-      const isUnnoticed = kinds.includes('usage--rollup-month') && !response.warnings?.some(isOfZoneRules);
-      const warnings = expected.warnings?.filter((warning) => !isUnnoticed || !isOfZoneRules(warning));
-      expect({ asked, response }).toEqual({ asked, response: { ...expected, warnings } });
+      expect({ asked, response }).toEqual({ asked, response: expected });
       if (kinds.some((kind) => kind.includes('--rollup-'))) fromRollups++;
       if (kinds.includes('usage--rollup-all')) fromSummaries++;
       if (response.warnings?.length) warned++;
