@@ -5,6 +5,7 @@ import { createServer, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
+import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { proposeFromFile } from '../table/from-file.ts';
 import { printedBy } from '../testing/printed.ts';
@@ -22,6 +23,7 @@ const TABLE = {
 };
 let stored: Set<string>;
 beforeEach(() => void (stored = new Set()));
+afterEach(() => jest.restoreAllMocks());
 
 /** Acts as ingest, and remembers the ids for the rest of the test. */
 function store(record: string, idField: string): object {
@@ -40,7 +42,8 @@ async function respond(request: IncomingMessage, table: typeof TABLE): Promise<o
   return { results: records.map((record, at) => ({ index: at + 1, ...outcomeOf(record) })) };
 }
 
-async function ingest(content: string, options = '', table = TABLE) {
+/** A list is the chunks of a pipe. */
+async function ingest(content: string | string[], options = '', table = TABLE) {
   const server = createServer((request, response) => {
     response.setHeader('content-type', 'application/json');
     if (/^\/v1\/(intake|streams)/.test(request.url ?? '')) return void response.writeHead(403).end('needs observe');
@@ -48,10 +51,21 @@ async function ingest(content: string, options = '', table = TABLE) {
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const file = path.join(folder, /^[[{]/.test(content) ? 'export.json' : 'export.csv');
-  writeFileSync(file, content);
+  const file = typeof content === 'string' ? saveExport(content) : pipeIn(content);
   const args = ['ingest', file, '--ingest', url, '--relay', url, '--fold', url, ...options.split(' ').filter(Boolean)];
   return printedBy(args).finally(() => server.close());
+}
+
+function saveExport(content: string): string {
+  const file = path.join(folder, /^[[{]/.test(content) ? 'export.json' : 'export.csv');
+  writeFileSync(file, content);
+  return file;
+}
+
+function pipeIn(chunks: string[]): string {
+  const stdin = Readable.from(chunks.map((chunk) => Buffer.from(chunk)));
+  jest.spyOn(process, 'stdin', 'get').mockReturnValue(stdin as typeof process.stdin);
+  return '-';
 }
 
 const TWICE = 'at,n\n2026-04-01,1.50\n2026-04-01,1.50\n';
@@ -129,6 +143,16 @@ describe('a file with a sign of damage', () => {
       expect(await ingest(content, `--accept overlap ${options}`)).toMatchObject(refused);
     expect(stored.size).toBe(0);
     expect(await ingest(content, `--accept overlap,${finding} --strict`)).toMatchObject({ code: 0, stderr: '' });
+    expect(stored.size).toBe(count);
+  });
+
+  test.each([
+    ['a last row of sums', [], 'overlap', 1, /^stdin:7: this last row.*\nonly the records before stdin:7 were/, 5],
+    ['an accepted row of sums', [], 'overlap,sums', 0, /^$/, 6],
+    ['a sum that is followed by a row', ['2026-04-30,1,a\n'], 'overlap', 0, /^$/, 7],
+  ])('in a pipe keeps out only the sums: %s', async (_, more, accepted, code, why, count) => {
+    const chunks = [`at,n,note\n${rows}`, '2026-04-30,15,a\n', ...more];
+    expect(await ingest(chunks, `--format csv --accept ${accepted}`)).toMatchObject({ code, stderr: like(why) });
     expect(stored.size).toBe(count);
   });
 

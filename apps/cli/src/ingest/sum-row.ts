@@ -2,7 +2,7 @@ import { amountOf, type Decimal, minus, plus } from '@tidemark/fold/decimal';
 import type { Total } from '@tidemark/fold/total';
 import { recordMeets } from '@tidemark/views';
 import { jsonSpan, readJson, type RecordField } from '@tidemark/wire';
-import type { Readable } from '../input/input.ts';
+import type { InputEntry, Readable } from '../input/input.ts';
 
 /** `sum` and `nonZeroCount` cover the records before the last one. */
 interface SummedColumn {
@@ -18,6 +18,8 @@ const AMOUNTS_MIN = 5;
 
 /** Notices if the last record of one file is a row of sums without a label. */
 export class SumRow {
+  /** The entries from the last record on, if that looks like sums. */
+  held: readonly InputEntry[] = [];
   readonly #totals: readonly Total[];
   readonly #columns: readonly SummedColumn[];
   #last: Readable | null = null;
@@ -26,6 +28,14 @@ export class SumRow {
     const fields = new Map(totals.flatMap(({ rule }) => rule.sum ?? []).map((field) => [field.text, field]));
     this.#totals = totals;
     this.#columns = Array.from(fields.values(), (field) => ({ field, sum: ZERO, nonZeroCount: 0, last: ZERO }));
+  }
+
+  /** Takes the next entries, and returns those that are certainly no row of sums. */
+  pass(entries: readonly InputEntry[]): InputEntry[] {
+    for (const entry of entries) if ('text' in entry) this.add(entry);
+    const passed = [...this.held, ...entries];
+    this.held = this.findWarning() === null ? [] : passed.splice(passed.indexOf(this.#last!));
+    return passed;
   }
 
   add(record: Readable): void {
@@ -37,7 +47,7 @@ export class SumRow {
     }
   }
 
-  /** Call this at the end of the file. A row that no total counts does no harm, and gets no warning. */
+  /** It counts only at the end of the file. A row that no total counts does no harm, and gets no warning. */
   findWarning(): { readonly line: number; readonly message: string } | null {
     const evidence = this.#columns.find(({ sum, nonZeroCount }) => sum.units !== 0n && nonZeroCount >= AMOUNTS_MIN);
     if (evidence === undefined || this.#last === null) return null;

@@ -1,4 +1,5 @@
 import { RefusedQuery, type UsageResult } from '@tidemark/billing';
+import { Voids } from '@tidemark/fold/voids';
 import { JsonObject, type QueryParameters, writeJson } from '@tidemark/wire';
 import type { QueryResponse, Watermark } from '@tidemark/wire/responses';
 import { readWarningHeader } from '@tidemark/wire/warning-header';
@@ -34,6 +35,13 @@ export async function requestTotal(
 
 export const fetchWatermark = ({ api, stream }: Omit<DocumentSource, 'kind'>): Promise<Read<Watermark>> =>
   api.request<Watermark>('GET', `${streamRoute(stream)}/watermark`);
+
+export async function fetchVoids(source: Omit<DocumentSource, 'kind'>): Promise<Voids> {
+  const { void: entries = [] } = await fetchWatermark(source);
+  return new Voids(
+    entries.map(({ where, arrived_from, arrived_to }) => ({ where, arrivedFrom: arrived_from, arrivedTo: arrived_to })),
+  );
+}
 
 export const rebuildStall = (stream: string): ProgressTimeout =>
   new ProgressTimeout(`the rebuild of ${stream} does not advance, so nothing was printed: see tidemark fold status`);

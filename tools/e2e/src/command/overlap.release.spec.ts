@@ -21,7 +21,8 @@ const LATER_EXPORTS: [table: string, content: string, stderr: RegExp][] = [
   ['withdrawn', FIRST.replace('2026-04-02,acme,3\n', ''), /1 earlier row .*2026-04-02/],
   ['taxed', FIRST.replace(',1', ',1.5'), /1 earlier row .*2026-04-01/],
   ['longer', `${FIRST}2026-04-03,acme,5\n2026-04-04,acme,6\n`, /^$/],
-  ['rolling', FIRST.replace('2026-04-01,acme,1\n', ''), /^$/],
+  ['first', FIRST.replace('2026-04-01,acme,1\n', ''), /1 earlier row .*2026-04-01/],
+  ['rolling', FIRST.replace(/2026-04-01.*\n/g, ''), /^$/],
   ['neighbour', daysOf('04', [1, 2], 'globex'), /^$/],
   ['wider', 'date,customer,tag,cost\n2026-05-01,acme,a,1\n', /^$/],
 ];
@@ -30,7 +31,7 @@ let site: VendorSite;
 beforeAll(async () => {
   await buildServices();
   site = await VendorSite.create();
-  for (const table of ['voided', 'large', 'resumed', 'completed', ...LATER_EXPORTS.map(([name]) => name)])
+  for (const table of ['voided', 'timed', 'large', 'resumed', 'completed', ...LATER_EXPORTS.map(([name]) => name)])
     site.saveTable(table, COSTS);
   site.saveTable('undated', { ...COSTS, totals: { usage: { by: [{ every: 'day' }], sum: ['cost'] } } });
   site.write('first.csv', FIRST);
@@ -45,6 +46,19 @@ describe('a plain import', () => {
     expect(await site.command(`ingest first.csv --table ${table}`)).toMatchObject({ code: 0, stderr: '' });
     const code = stderr.test('') ? 0 : 1;
     expect(await site.command(`ingest later.csv --table ${table}`)).toMatchObject({ code, stderr: like(stderr) });
+  });
+
+  test('tells an export that begins within a day from one that withdraws a row of that day', async () => {
+    const rows = ['01 08:00,acme,1', '01 09:00,acme,2', '01 10:00,acme,3', '01 11:00,acme,4', '02 08:00,acme,5'];
+    const importRows = (...kept: number[]) => {
+      site.write('timed.csv', csvOf(...kept.map((nth) => `2026-04-${rows[nth]}`)));
+      return site.command('ingest timed.csv --table timed --wait');
+    };
+    expect(await importRows(0, 1, 2, 3)).toMatchObject({ code: 0 });
+    expect(await importRows(2, 3, 4)).toMatchObject({ code: 0, stderr: '' });
+    await site.succeed('table void timed --where {"date":"2026-04-01\\u002008:00"} --reason wrong --yes');
+    expect(await importRows(2, 4)).toMatchObject({ code: 1, stderr: like(/ 1 earlier row that this file lacks/) });
+    await expect(site.bill('timed')).rejects.toThrow(/^restated-rows /m);
   });
 
   test('compares the whole span of an unsorted file, but not with its own earlier batches', async () => {
@@ -78,7 +92,7 @@ describe('a plain import', () => {
     await site.succeed('ingest so-far.csv --table voided --wait');
     await site.succeed('table void voided --where {"customer":"acme"} --reason restated --yes');
     const { stderr } = await site.command('ingest final.csv --table voided');
-    expect(stderr).toMatch(/does not count 1 earlier row that this file repeats.*after a void/);
+    expect(stderr).toMatch(/does not count 2 earlier rows that this file repeats.*after a void/);
     const refused = await site.command('ingest final.csv --table voided --replace --yes');
     expect(refused).toMatchObject({ code: 1, stderr: like(/void entries.*\nnothing was erased/) });
   });
