@@ -40,7 +40,7 @@ export class OldRules {
     return this.#zoned.some((zoned, at) => {
       const key = keys[at] ?? null;
       if (zoned === null || key === null) return false;
-      return !body.includes(remembered(zoned.names, key, (start) => zoned.periods.startOf(start)) ?? key);
+      return !body.includes(remembered(zoned.names, key, (start) => findCurrentName(zoned.periods, start)) ?? key);
     });
   }
 
@@ -48,4 +48,10 @@ export class OldRules {
   readWallTimes(keys: readonly GroupKey[]): GroupKey[] {
     return keys.map((key, at) => (key && this.#zoned[at]?.periods.startOf(key.slice(0, WALL_TIME_CHARS))) ?? key);
   }
+}
+
+/** If the clocks change by half an hour, the hour after that has a name with a time that they never showed. */
+function findCurrentName(periods: Periods, start: string): string | null {
+  const lastOfHour = periods.textOf(Date.parse(start) + HOUR_MS - 1);
+  return periods.startOf(lastOfHour) === start ? start : periods.startOf(start);
 }
