@@ -693,6 +693,7 @@ const OF_ERASURES: readonly Repair[] = [
   {
     title: 'an erased record after a return to a former broker',
     cause: null,
+    manual: ['operating/retention.md', 'Afterwards the table accepts the same records again'],
     store: 'postgres',
     async damage(site) {
       await site.send(EXTRA);
