@@ -79,7 +79,7 @@ export async function send(
     event_id: id,
     request: digit,
     customer: customer ?? undefined,
-    model: digit % 2 === 0 ? 'small' : 'large',
+    model: modelOf(digit),
     time: `${timeOf({ period, digit })}${isStampedLater ? '.500' : ''}Z`,
     seats: 1,
     billable: isBillable,
@@ -89,9 +89,12 @@ export async function send(
   await site.post('ingest', meter.isSender ? '/v1/in/0/meter' : '/v1/ingest?table=meter', { body });
 }
 
-/** A sound record without an id or an amount, for the customer and the time of another. */
+const modelOf = (digit: number): string => (digit % 2 === 0 ? 'small' : 'large');
+
+/** A sound record without an id or an amount, for the customer, the model and the time of another. */
 export const buildFreeRecord = (like: Usage): object => ({
   customer: like.customer,
+  model: modelOf(like.digit),
   time: `${timeOf(like)}Z`,
   billable: true,
   amount: 0,
