@@ -81,6 +81,19 @@ test('an old restore that a relay announces to the new broker brings no ids back
   expect(await numberAt(b)).toBeGreaterThan(6000n);
 });
 
+test('a table whose ids expire still finds them after a restore onto another broker', async () => {
+  const { clock, brokers, start, numberAt } = await open();
+  const [a, b, c] = brokers;
+  await start(a);
+  await start(b);
+  const former = await numberAt(b);
+  await announceRestore(c, { base: BigInt(clock.now() + 1) * 1000n, atMs: clock.now() });
+  await start(c);
+  const erasures = new Erasures(c, clock);
+  expect(await erasures.known(TABLE)).toBeGreaterThan(former);
+  expect(erasures.beforeRestores(TABLE, HOUR_MS)).toContain(former);
+});
+
 test('two ingests that run with different brokers forget their ids once', async () => {
   const { brokers, start } = await open();
   const [a, b] = brokers;

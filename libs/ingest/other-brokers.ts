@@ -41,8 +41,11 @@ export class OtherBrokers {
     this.#options = options;
   }
 
-  /** Call it after each check for losses, because a new base would hide one. If it rejects, call it again. */
-  async check(queueNames: readonly string[]): Promise<void> {
+  /**
+   * Call it after each check for losses, because a new base would hide one. If it rejects, call it again. Without
+   * `queueNames` it does not look for waiting events, and so depends on no single queue.
+   */
+  async check(queueNames?: readonly string[]): Promise<void> {
     const { broker, random } = this.#options;
     const identity = await identify(broker, random);
     // Each process does this once. Two that run with different brokers would otherwise keep forgetting their ids.
@@ -62,11 +65,11 @@ export class OtherBrokers {
   async #forgetIds(): Promise<void> {
     const { broker, clock } = this.#options;
     const used = await this.#mark(BASE_MARKER, 0n);
-    // A restore or a loss has just brought a base that has no ids.
-    if ((await this.#readBase()) > used) return;
     const news = { atMs: Math.floor(clock.now()), lostBy: NO_TENANT };
     // Tables with a retention find their op ids under the former base, which this broker may not know.
     if (used > 0n) await announceRestore(broker, { ...news, base: used });
+    // A restore or a loss has just brought a base that has no ids.
+    if ((await this.#readBase()) > used) return;
     await announceRestore(broker, { ...news, base: highest(BigInt(news.atMs) * 1000n, used + 1000n) });
   }
 
@@ -83,12 +86,13 @@ export class OtherBrokers {
   }
 
   /** Reports another broker's stranding to this one, and then notes or clears this broker's own. */
-  async #exchangeStrandings(identity: bigint, queueNames: readonly string[]): Promise<void> {
+  async #exchangeStrandings(identity: bigint, queueNames?: readonly string[]): Promise<void> {
     const { broker, clock } = this.#options;
     const saved = await this.#mark(STRANDING_MARKER, 0n);
     const stranding = decodeStranding(saved);
     const isForeign = stranding !== null && stranding.broker !== identity;
     if (isForeign) await reportStranding(broker, stranding);
+    if (queueNames === undefined) return;
     const isRead = await hasRelay(broker);
     const queues = isRead ? [] : (await broker.statsOf(queueNames)).values();
     if ([...queues].some(({ messages }) => messages > 0n)) {

@@ -1,8 +1,9 @@
 import type { QueueFinding } from '@tidemark/broker';
 import { MemoryBroker, passManualTime } from '@tidemark/broker/testing';
-import type { TableSettings, TenantLookup } from '@tidemark/ingest';
+import { MemoryDedupeStore, MemoryDeduplicator } from '@tidemark/dedupe/testing';
+import { OtherBrokers, type TableSettings, type TenantLookup } from '@tidemark/ingest';
 import { Fault } from '@tidemark/kernel';
-import { ManualTime } from '@tidemark/kernel/testing';
+import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
 import { Metrics } from '@tidemark/service-kit';
 import { QueueWatch } from './queue-watch.ts';
 
@@ -17,7 +18,7 @@ class Rig {
   readonly metrics = new Metrics('ingest');
   tenants = ['acme'];
   findings: QueueFinding[] | Fault = [];
-  checkOtherBrokers = async () => {};
+  checkOtherBrokers = async (_queues?: readonly string[]) => {};
   readonly watch: QueueWatch;
 
   constructor() {
@@ -36,7 +37,7 @@ class Rig {
     this.watch = new QueueWatch({
       broker,
       losses: { check: async () => {} },
-      otherBrokers: { check: () => this.checkOtherBrokers() },
+      otherBrokers: { check: (queues) => this.checkOtherBrokers(queues) },
       metrics,
       log: log as never,
       tenants: () => this.tenants,
@@ -161,4 +162,15 @@ test('the start waits for a check that may yet succeed, but not for one that can
   rig.checkOtherBrokers = () => Promise.reject(new Fault('misconfigured', 'denied'));
   await rig.watch.checkAtStart();
   expect(rig.lines).toEqual(['warn: cannot check the queues for lost events; will retry']);
+});
+
+test('a queue without a leader does not delay the start for the other tenants', async () => {
+  const rig = new Rig();
+  rig.broker.statsOf = () => Promise.reject(new Fault('unavailable', 'the stream is offline'));
+  const stores = { clock: rig.time, random: new SeededRandom(1) };
+  const deduplicator = new MemoryDeduplicator(new MemoryDedupeStore(stores));
+  const others = new OtherBrokers({ ...stores, broker: rig.broker, deduplicator });
+  rig.checkOtherBrokers = (queues) => others.check(queues);
+  await rig.watch.checkAtStart();
+  expect(rig.lines).toEqual([]);
 });

@@ -79,16 +79,22 @@ export class QueueWatch {
 
   /** Never rejects: the queues are also measured while the id store is unreachable. */
   async checkLosses(): Promise<void> {
-    await this.#compareWithIds().catch((thrown: unknown) => this.#warnUnchecked(thrown));
+    await this.#compareWithMarkers()
+      .then((queues) => this.#options.otherBrokers.check(queues))
+      .catch((thrown: unknown) => this.#warnUnchecked(thrown));
   }
 
   /** Rejects with `unavailable` if another attempt may succeed. A lasting fault must not stop all tenants. */
   async checkAtStart(): Promise<void> {
-    await this.#compareWithIds().catch((thrown: unknown) => {
+    try {
+      await this.#compareWithMarkers();
+      // One queue may lack a leader, so the waiting events are left to the next check.
+      await this.#options.otherBrokers.check();
+    } catch (thrown) {
       const { code, message } = asFault(thrown);
       if (TRANSIENT.includes(code)) throw new Fault('unavailable', `cannot check the queues: ${message}`);
       this.#warnUnchecked(thrown);
-    });
+    }
   }
 
   /** Saves where the queues end after the last request, unless a store is too slow. */
@@ -96,12 +102,13 @@ export class QueueWatch {
     await Promise.race([this.checkLosses(), sleeper.sleep(LAST_CHECK_MS_MAX)]);
   }
 
-  async #compareWithIds(): Promise<void> {
-    const { broker, losses, otherBrokers, tenants } = this.#options;
+  /** Returns the queues that it has checked. */
+  async #compareWithMarkers(): Promise<string[]> {
+    const { broker, losses, tenants } = this.#options;
     // The broker does not list a tenant's queue while it is deleted.
     const queues = [...new Set([...(await queuesOf(broker, tenants())), ...tenants()])];
     await losses.check(queues);
-    await otherBrokers.check(queues);
+    return queues;
   }
 
   #warnUnchecked(thrown: unknown): void {
