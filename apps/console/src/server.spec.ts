@@ -163,6 +163,20 @@ test("Explore warns of stored events that are not folded yet, beside the result'
   ]);
 });
 
+test.each([
+  [503, [{ message: expect.stringMatching(/^not fully checked.*no queue to show$/), advice: [] }]],
+  [404, []],
+])('an ingest that responds with %i is named only if it may hide a queue', async (status, warnings) => {
+  const { ask } = await start({}, ({ url }) => {
+    if (url!.startsWith('/v1/queues/')) return { status, body: '{"error":"no queue to show"}' };
+    return json(
+      '{"dead_letters":[],"next":null,"has_rejects":false,"former_dead_letters":0,"queue_losses":[],"restores":[]}',
+    );
+  });
+  const { body } = await ask(api('/warnings?stream=0.calls&outside=1', 'console'));
+  expect(JSON.parse(body)).toEqual({ warnings });
+});
+
 test('requests above the limit are refused at once, and open ones are answered before the console closes', async () => {
   const [full, slow] = [Promise.withResolvers<void>(), Promise.withResolvers<HttpResponse>()];
   let count = 0;

@@ -94,7 +94,7 @@ async function* findOutside(get: Getters, { tenant, table }: Subject, concerns: 
   }
   if (Number(queue.oldest_ms) > QUEUED_MS_MAX)
     yield { message: `the queue of tenant ${tenant} holds ${counted(queue.pending, 'event')}, not counted yet` };
-  // A query needs no running ingest.
-  const fetchQueue = () => get.ingest<QueuePosition>(`/v1/queues/${segment(tenant)}`).catch(() => null);
+  // This check comes last, so that a stopped ingest prevents no other.
+  const fetchQueue = () => unless(404, get.ingest<QueuePosition>(`/v1/queues/${segment(tenant)}`));
   yield* await findForeignQueue({ ingest: { url: 'CONSOLE_INGEST_URL', fetchQueue }, relay }, tenant, table);
 }
