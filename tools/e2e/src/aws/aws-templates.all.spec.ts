@@ -13,7 +13,7 @@ import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 
 const dynamodbTest = serverTests('dynamodb');
 /** `log move` and `log verify` need these. */
-const FOR_COMMANDS = ['relay: registry Scan', 'relay: dedupe Scan', 'fold-worker: ops BatchGetItem'];
+const FOR_COMMANDS = ['relay: dedupe Scan', 'fold-worker: ops BatchGetItem'];
 
 const opened: { close(): Promise<unknown> }[] = [];
 const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-aws-'));
