@@ -174,10 +174,9 @@ async function expectToOutlive(env: NodeJS.ProcessEnv, endOutage: () => Promise<
     expect([(await ask(`${url}/livez`))[0], (await ask(`${url}/readyz`))[0]]).toEqual([200, 503]);
   }
   await endOutage();
-  for (const ingest of ingests) {
-    const { url } = await ingest.listening();
-    await eventually(async () => expect((await post(`${url}/v1/ingest?table=events`, '{}')).status).toBe(200), 60_000);
-  }
+  // The ingest without a folder refuses posts once the other has noted its folder, so it only has to finish its start.
+  const [, { url }] = await Promise.all([ingests[0]!.listening(), ingests[1]!.listening()]);
+  await eventually(async () => expect((await post(`${url}/v1/ingest?table=events`, '{}')).status).toBe(200), 60_000);
 }
 
 postgresTest(
