@@ -6,6 +6,7 @@
 // system has its own Postgres with the same settings. Emmett neither deduplicates nor queues here.
 import { parseArgs } from 'node:util';
 import { median } from './measure/median.ts';
+import { publish, PUBLISH_HELP, PUBLISH_OPTIONS, readPublishMode, type Rows } from './measure/publish.ts';
 import { figure, machineLine, printJson, printMarkdown } from './measure/report.ts';
 import { PACKAGES } from './peers/others.ts';
 import { EVENTS_PER_ORDER } from './projections/orders.ts';
@@ -17,16 +18,17 @@ import { peakBytesOf } from './whole-path/usage.ts';
 
 const HELP = `npm run bench -- projections [JOB...] [--quick] [--profile FOLDER]
 
-Without a job, all are run, which takes about four minutes on two cores.
-  emmett    on Postgres, beside Emmett: 100,000 events in batches, and then single events that are read at once
+Without a job, all are run, which takes about six minutes on two cores.
+  emmett    on Postgres, beside Emmett: 200,000 events in batches, and then single events that are read at once
   embedded  the same on the embedded stores, without Emmett
   totals    a table with a total and no projection, beside the last release
   keys      a million keys, while the fold-worker's heap is limited to its cache and 100 MiB
 
   --quick           very few events, to see that it works
-  --profile FOLDER  the services write processor profiles there`;
+  --profile FOLDER  the services write processor profiles there
+${PUBLISH_HELP}`;
 
-const FULL = { warmUp: 1000, orders: 2500, turns: 4, singles: 50, keys: 1_000_000, totals: 20_000 };
+const FULL = { warmUp: 1000, orders: 2500, turns: 8, singles: 50, keys: 1_000_000, totals: 20_000 };
 const QUICK = { warmUp: 100, orders: 200, turns: 1, singles: 5, keys: 4000, totals: 2000 };
 const JOBS = { emmett, embedded, totals, keys };
 /** The table file of each tenant. Emmett keeps no document for each event. */
@@ -35,6 +37,7 @@ const TABLES = {
   ', not ordered': { ordered: false },
   ', no documents of events': { ordered: true, documents: false },
 };
+const EMMETT_NOTE = `Emmett is version ${PACKAGES['@event-driven-io/emmett-postgresql']}.`;
 const HEAP_MIB = 200;
 const KEY_STEPS = 4;
 /** So many keys are folded a second time, after the cache has dropped most of them. */
@@ -42,18 +45,21 @@ const REVISITED_SHARE = 0.02;
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { quick: { type: 'boolean' }, profile: { type: 'string' }, help: { type: 'boolean' } },
+  options: { quick: { type: 'boolean' }, profile: { type: 'string' }, help: { type: 'boolean' }, ...PUBLISH_OPTIONS },
 });
 if (values.help || positionals.some((word) => !(word in JOBS))) {
   console.error(HELP);
   process.exit(values.help ? 0 : 2);
 }
+const publishMode = readPublishMode('projections');
 const size = values.quick ? QUICK : FULL;
-console.log(machineLine());
+console.log(`${machineLine()} ${EMMETT_NOTE}`);
 const build = await thisBuild(values.profile);
 const ratios = new Map<string, number>();
+const published: Rows = {};
 for (const [name, job] of Object.entries(JOBS)) if (positionals.length === 0 || positionals.includes(name)) await job();
 printJson('projections', ratios, [...ratios.values()][0] ?? NaN);
+if (publishMode !== null) publish(publishMode, { projections: { note: EMMETT_NOTE, rows: published } });
 
 function noteRatio(name: string, ratio: number): void {
   ratios.set(name, ratio);
@@ -67,14 +73,15 @@ async function emmett(): Promise<void> {
   const tenants = await startTenants(ours, 'postgres');
   await advised.startEmmett('docs');
   await batched.startEmmett('batch');
-  const name = `Emmett ${PACKAGES['@event-driven-io/emmett-postgresql']}`;
-  const asAdvised = new Emmett(`${name}, as its docs advise`, advised, 'docs');
-  const withSql = new Emmett(`${name}, batch SQL`, batched, 'batch');
+  const asAdvised = new Emmett('Emmett, as its docs advise', advised, 'docs');
+  const withSql = new Emmett('Emmett, batch SQL', batched, 'batch');
   const turns = await compare([...tenants, asAdvised, withSql]);
   const [ordered, unordered, lean] = tenants;
   for (const system of [ordered!, lean!]) {
-    noteRatio(`rate of ${system.name} / Emmett as advised (goal: 3 or more)`, timeRatio(turns, asAdvised, system));
-    noteRatio(`rate of ${system.name} / Emmett with SQL (goal: 0.6 or more)`, timeRatio(turns, withSql, system));
+    const [ofAdvised, ofSql] = [timeRatio(turns, asAdvised, system), timeRatio(turns, withSql, system)];
+    noteRatio(`rate of ${system.name} / Emmett as advised (goal: 3 or more)`, ofAdvised);
+    noteRatio(`rate of ${system.name} / Emmett with SQL (goal: 0.6 or more)`, ofSql);
+    published[system.name] = { ...published[system.name], ofAdvised, ofSql };
   }
   noteOrderCost(turns, ordered!, unordered!);
 }
@@ -115,6 +122,7 @@ async function compare(systems: readonly OrderSystem[]): Promise<Turns> {
     const processorUs = median(own.map((turn) => turn.processorUs / events));
     const p95 = singlesMs[Math.floor(0.95 * singlesMs.length)];
     rows.push([system.name, ...[rate, processorUs, median(singlesMs), p95].map(figure)]);
+    published[system.name] = { rate, cpuUs: processorUs, singleMs: median(singlesMs), singleP95Ms: p95 };
   }
   printMarkdown(['System', 'Events a second', 'CPU, µs', 'A single event, ms: median', 'p95'], rows);
   return turns;

@@ -76,6 +76,14 @@ const COLUMNS = {
     'CPU, ms': '{cpuMs}',
     'Of `GROUP BY`': '{ofSql} x',
   },
+  projections: {
+    System: '{name}',
+    'Events a second': '{rate}',
+    'Of Emmett as advised': '{ofAdvised} x',
+    'Of Emmett with SQL': '{ofSql} x',
+    'CPU, µs': '{cpuUs}',
+    'A single event, ms: median, p95': '{singleMs}, {singleP95Ms}',
+  },
   'dynamodb-costs': {
     Work: '{name}',
     'Write units': '{write}',
@@ -112,7 +120,7 @@ export function figureBlocks(source: SourceFile): Record<string, Blocks> {
     Object.fromEntries(names.map((name) => [`figures-${name}`, fullTable(figures[name], COLUMNS[name])]));
   return {
     'README.md': { 'figures-summary': summary(figures) },
-    'docs/operating/performance.md': tables('whole-path', 'steady', 'peers', 'queries', 'partitions'),
+    'docs/operating/performance.md': tables('whole-path', 'steady', 'peers', 'queries', 'projections', 'partitions'),
     'docs/operating/sizing.md': {
       ...tables('cores', 'spread', 'large'),
       'figures-units': steadyUnits(figures),
@@ -165,9 +173,17 @@ function summary(figures: Figures): string {
     quietTenants(figures),
     topTen('daily', 'one event'),
     topTen('busy', '100 events'),
+    foldedBatches(figures),
     dynamodbBatches(figures),
   ];
-  const sources = [figures['whole-path'], figures.steady, figures.spread, figures.queries, figures['dynamodb-costs']];
+  const sources = [
+    figures['whole-path'],
+    figures.steady,
+    figures.spread,
+    figures.queries,
+    figures.projections,
+    figures['dynamodb-costs'],
+  ];
   return `${table(['Load', 'Tidemark', 'In comparison'], rows)}\n\n${caption(sources)}`;
 }
 
@@ -178,6 +194,15 @@ function quietTenants({ spread, steady }: Figures): string[] {
     '25 single events a second of 500 tenants, Postgres',
     `${format(read(spread, 'Postgres, 25', 'cores'))} cores`,
     `${format(ratio)} x the transactions per event of the row above`,
+  ];
+}
+
+function foldedBatches({ projections }: Figures): string[] {
+  const cell = (field: string): string => format(read(projections, 'Tidemark on Postgres', field));
+  return [
+    'Batches folded into states, Postgres',
+    `${cell('rate')} events a second`,
+    `${cell('ofAdvised')} x the rate of Emmett as its docs advise; ${cell('ofSql')} x with batch SQL`,
   ];
 }
 
