@@ -45,7 +45,7 @@ test('other ops are left out, also if a file has nothing else, and a pushed even
     const rest = { op_id: op_type, op_type, domain: 'event', value: '{', author: '', wall_clock: '' };
     writeFileSync(at.path('op.json'), JSON.stringify({ ...op, ...rest }));
     await at.ok('push 0.pushed op.json');
-    await at.ok('export pushed pushed --columns a:text');
+    await at.ok('export pushed pushed --columns a:text --accept a,_arrived_at');
   }
   expect(at.files('pushed/0.pushed')).toHaveLength(2);
   expect(await at.read('pushed/0.pushed', '*')).toEqual([[null, '2', 'set', null, '["a","_arrived_at"]', '{']]);
