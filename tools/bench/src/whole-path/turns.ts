@@ -67,11 +67,11 @@ export class Cost {
   }
 }
 
-/** The systems take turns until each has got `events` more. */
+/** The systems take turns until each has got `events` more. The order alternates, so that it favours none. */
 export async function inTurns(systems: readonly System[], load: Load, events: number, turn: number): Promise<Cost[]> {
   const costs = systems.map((system) => new Cost(system));
-  for (let left = events; left > 0; left -= turn)
-    for (const cost of costs) await cost.addTurn(load, Math.min(left, turn));
+  for (let left = events, order = costs; left > 0; left -= turn, order = order.toReversed())
+    for (const cost of order) await cost.addTurn(load, Math.min(left, turn));
   return costs;
 }
 
