@@ -28,7 +28,8 @@ beforeEach(() => {
 });
 afterEach(() => site.remove());
 
-const post = () => site.post('ingest', '/v1/ingest?table=calls', { body: { time: '2025-01-05' } });
+const post = (event_id: string) =>
+  site.post('ingest', '/v1/ingest?table=calls', { body: { event_id, time: '2025-01-05' } });
 const bill = (...place: string[]) =>
   site.run('invoice', 'calls', 'usage', ...place, '--month=2025-01', '--first', '--json');
 
@@ -36,7 +37,7 @@ async function startWithOneEvent(): Promise<void> {
   site.set({ TIDEMARK_DATA: site.path('data'), TIDEMARK_TABLES_DIR: site.path('tables') });
   site.saveTable('calls', { totals: { usage: { by: [{ field: 'time', every: 'month' }] } } });
   await site.start();
-  await post();
+  await post('first');
 }
 
 s3Test(
@@ -79,7 +80,7 @@ test.each([
   site.env.NODE_OPTIONS = `--import=${site.write('kill.mjs', hook)}`;
   expect(await bill('invoices')).toMatchObject({ code: -1, stdout: '' });
   delete site.env.NODE_OPTIONS;
-  await post();
+  await post('late');
   expect(JSON.parse((await bill('invoices')).stdout)).toMatchObject({ count });
   const next = await site.tidemark(
     'invoice',

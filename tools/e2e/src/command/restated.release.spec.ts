@@ -56,7 +56,7 @@ describe('with other tables and totals', () => {
     site.write('joined.csv', daysOf('04', [10, 10, 10, 10]) + may);
     const steps: [string, number, RegExp][] = [
       ['final.csv', 0, /^$/],
-      ['credit.csv', 0, /a complete export of every month with --replace/],
+      ['credit.csv', 1, /may count twice.*a complete export of every month with --replace/],
       ['credit.csv --replace --yes', 1, /^[^\n]*has events on 2026-04-02/],
       ['final.csv credit.csv --replace --yes', 1, /only the newest.*join.*different months that share no rows/],
       ['joined.csv --replace --yes', 0, /^exported files.*\n$/],
@@ -106,7 +106,7 @@ describe('a disturbed replacement', () => {
   });
 
   test('fails if another import has added rows meanwhile', async () => {
-    const disturb = () => site.succeed('ingest final.csv --table killed');
+    const disturb = () => site.succeed('ingest final.csv --table killed --accept overlap');
     const ended = await runDisturbed(site, 'killed', { pattern: STORES, nth: 2, disturb });
     const stderr = like(/counts 3004 events in 2026-04, but the files had 3000.*\n.*THE COMMAND\n$/);
     expect(ended).toMatchObject({ code: 1, stderr });

@@ -21,7 +21,7 @@ helmTest(
     const usage = { where: { type: 'call', billable: true }, by: [], sum: ['price'] };
     site.saveTable('calls', { revision: 1, totals: { usage } });
     await site.start(['relay', 'ingest']);
-    const body = [40, 1000].map((price) => ({ ...usage.where, price, model: '<large>' }));
+    const body = [40, 1000].map((price) => ({ event_id: `call-${price}`, ...usage.where, price, model: '<large>' }));
     await site.post('ingest', '/v1/ingest?table=calls', { body });
     const end = new Date(Date.now() + 1);
     await until(() => new Date() > end);
@@ -33,16 +33,26 @@ helmTest(
     const render = (script: string, values: object): string => {
       site.write('values.yaml', { preset: 'postgres', ...values });
       const line = script.replace('helm upgrade --install', `"${helm.file}" template`);
-      const manifests = execFileSync('bash', ['-ec', line], { cwd: site.folder, encoding: 'utf8' });
+      const manifests = execFileSync('bash', ['-ec', line], { cwd: site.folder, encoding: 'utf8', stdio: 'pipe' });
       const objects = yaml.parseAllDocuments(manifests).map((document) => document.toJSON());
       return Object.values(objects.find((object) => object?.metadata.name === 'tidemark-tenants').data).join();
     };
     // The rest of the script waits for a cluster.
     const script = SCRIPT.slice(0, SCRIPT.indexOf(' --wait'));
     const asFile = render(script, {});
-    const asValues = render(/^helm .*/m.exec(script)![0], { tenants: { '0/tables/calls.json': table } });
+    const inValues = (content: object | string) =>
+      render(/^helm .*/m.exec(script)![0], { tenants: { '0/tables/calls.json': content } });
+    expect(() => inValues(table)).toThrow(/Helm may have changed `where`.*write the file as JSON text/);
+    // Earlier charts sorted the keys and escaped the brackets, which must not count as a change of the table.
+    const where = { billable: true, type: 'call' };
+    const sorted = { ...entry, where: { model: '<large>', price: { gt: 100, lt: 5000 } } };
+    const rewritten = JSON.stringify({ ...table, totals: { usage: { ...usage, where } }, void: [sorted] }).replace(
+      '<large>',
+      '\\u003clarge\\u003e',
+    );
+    const asValues = inValues(rewritten);
     expect(asFile).toBe(JSON.stringify(table));
-    expect(asValues).toContain('{"billable":true,"type":"call"}');
+    expect(asValues).toBe(rewritten);
     for (const text of [asFile, asValues]) {
       await site.stop(['fold-worker']);
       site.write(FILE, text);

@@ -4,6 +4,7 @@ import { readdirSync } from 'node:fs';
 import path from 'node:path';
 import { ServerAbsent, systemPackage } from '@tidemark/tools-services';
 import { skipped } from '@tidemark/tools-services/testing';
+import { eventually } from '../testing/eventually.ts';
 import { ask } from '../testing/http.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { codeOf, environmentOf, shell } from './recipes.ts';
@@ -67,8 +68,10 @@ async function ship(site: SenderSite, packages: readonly string[]): Promise<void
   );
   const ended = once(shipper, 'exit');
   try {
-    const last = `${site.urls.relay}/streams/0.logs/ops?since=${lines.length - 1}&wait=55`;
-    await Promise.race([ask(last), ended]);
+    await eventually(async () => {
+      const { head } = await ask<{ head: number }>(`${site.urls.relay}/v1/streams/0.logs/head`);
+      expect(head).toBeGreaterThanOrEqual(lines.length);
+    }, 55_000);
   } finally {
     shipper.kill();
     await ended;

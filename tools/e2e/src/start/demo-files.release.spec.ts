@@ -72,11 +72,21 @@ test('ING-11: a truncated line fails alone and is named; the others are taken, a
   ]);
 });
 
-test('the sample counts as duplicates in stores that have an older sample with the same ids', async () => {
-  const file = path.join(site.folder, 'older.json');
-  writeFileSync(file, JSON.stringify(Array.from({ length: 1000 }, (_, at) => ({ event_id: `order-${at + 1}` }))));
-  await start('--demo', file).ended;
+test('the sample counts as duplicates in stores that have it', async () => {
+  await start('--demo').ended;
   const { code, stdout } = await start('--demo', '--json').ended;
   expect(code).toBe(0);
   expect(JSON.parse(stdout)).toMatchObject({ accepted: 0, duplicates: 2000, failed: 0, failures: [] });
+});
+
+test('the sample fails with the cause in stores that have other records with its ids', async () => {
+  const file = path.join(site.folder, 'other.json');
+  writeFileSync(file, JSON.stringify(Array.from({ length: 1000 }, (_, at) => ({ event_id: `order-${at + 1}` }))));
+  await start('--demo', file).ended;
+  const { code, stdout, stderr } = await start('--demo', '--json').ended;
+  expect(code).toBe(1);
+  expect(stderr).toContain('no record of a generated sample was accepted');
+  const { failures, ...result } = JSON.parse(stdout);
+  expect(result).toMatchObject({ accepted: 0, duplicates: 0, failed: 2000, folded: 0, total: [{ count: 1000 }] });
+  expect(failures[0].error).toBe('not stored, because a different record in the table has the id order-1');
 });

@@ -67,7 +67,8 @@ test('FLD-7: a declaration that changed without a higher revision is on the term
   expect(await launcher.ended).toMatchObject({ code: 0, stderr: '' });
 
   launcher = start('first');
-  const warning = /the declaration of domain "bills" changed, but its revision did not: raise the revision/;
+  const warning =
+    /reads are refused, because the declaration of domain "bills" changed, but its revision did not: raise the revision/;
   await launcher.complains(new RegExp(`^fold-worker: ${warning.source}`, 'm'));
   expect(await ask(`${site.urls.fold}/readyz`)).toMatchObject({ warnings: [expect.stringMatching(warning)] });
 });
