@@ -3,7 +3,7 @@ import { INTAKE_CASES, runIntake, runIntakeSeeds } from './run.ts';
 
 const TAKEOVERS = INTAKE_CASES[0]!;
 /** Each fails if the services lack one of their rules. Seeds that once failed belong here too. */
-const SEEDS = [2, 3, 4, 34, 39, 51, 124, 293];
+const SEEDS = [2, 3, 4, 34, 39, 51, 124, 293, 1078, 1155];
 
 test('BRK-5, ERA-1, RLY-20: through takeovers, events are stored once and in order, and stay erased', async () => {
   const { anomalies, failures } = await runIntakeSeeds(TAKEOVERS, SEEDS);
