@@ -116,9 +116,13 @@ test('--id whole-row fills another id field, unless the record has a field of th
 });
 
 test.each([
-  ['', 1, /^all rows are stored, but were not checked .*403: needs observe.*\n.*always give --accept overlap\n$/],
+  [
+    '',
+    1,
+    /cannot notice this one.*\nall rows are stored, but were not checked .*403: needs observe.*\n.*always give --accept overlap\n$/,
+  ],
   ['--accept overlap', 0, /^$/],
-  ['--from-line 2', 1, /^all rows are stored, but were not checked /],
+  ['--from-line 2', 1, /^all rows are stored, but were not checked /m],
 ])('an import with %j whose token cannot look for restated rows stores its rows', async (options, code, why) => {
   expect(await ingest(TWICE, options)).toMatchObject({ code, stderr: like(why) });
   expect(stored.size).toBe(2);

@@ -31,8 +31,8 @@ let site: VendorSite;
 beforeAll(async () => {
   await buildServices();
   site = await VendorSite.create();
-  for (const table of ['voided', 'timed', 'large', 'resumed', 'completed', ...LATER_EXPORTS.map(([name]) => name)])
-    site.saveTable(table, COSTS);
+  const tables = ['voided', 'timed', 'large', 'resumed', 'completed', 'unchecked'];
+  for (const table of [...tables, ...LATER_EXPORTS.map(([name]) => name)]) site.saveTable(table, COSTS);
   site.saveTable('undated', { ...COSTS, totals: { usage: { by: [{ every: 'day' }], sum: ['cost'] } } });
   site.write('first.csv', FIRST);
   site.write('large.csv', LARGE);
@@ -103,6 +103,16 @@ describe('a plain import', () => {
     const unchecked = like(/not checked for restated rows.*--from-line/);
     expect(await site.command(`${line} --from-line 3`)).toMatchObject({ code: 1, stderr: unchecked });
     expect(await site.command(line)).toMatchObject({ code: 1, stderr: like(/some may count twice/) });
+  });
+
+  test('fails the invoices until the files that it could not check have passed', async () => {
+    await site.succeed('ingest first.csv --table unchecked');
+    const invoice = 'invoice unchecked usage unchecked-invoices --by customer --month 2026-04 --first';
+    const { stderr } = await site.command('ingest first.csv --table unchecked --from-line 3');
+    expect(await site.command(invoice)).toMatchObject({ code: 1, stderr: like(/or was not checked/) });
+    await site.succeed('ingest first.csv --table unchecked');
+    await site.succeed(/run: tidemark (consumers remove .*)/.exec(stderr)![1]!);
+    expect(await site.command(invoice)).toMatchObject({ code: 0, stdout: like(/acme +4 +10\n/) });
   });
 
   test('fails for a table with rows and without event times, which --replace refuses', async () => {
