@@ -1,10 +1,11 @@
 import { Fault } from '@tidemark/kernel';
+import { type FailedKey, type FailureOptions, failuresIn } from './failed-keys.ts';
 import { Members } from './response-json.ts';
 import { documentIn, type FoldedDocument, warningIn } from './folded-document.ts';
 import { POLL_MS, unlessAborted, WAIT_SECS } from './pull.ts';
 import { type CallOptions, queryOf, segment, type Service } from './service.ts';
 
-export interface ChangesOptions extends CallOptions {
+export interface ChangesOptions extends CallOptions, FailureOptions {
   /** `next` of the last page whose effects you kept. Default: from the start, with all documents. */
   readonly since?: string | null;
   /** Selects only the documents whose ids begin with this prefix. */
@@ -51,19 +52,21 @@ export async function* changesOf(
   /** With a list, the first request does not wait for a change, and later ones wait only if the list may. */
   list?: { mayWait(): boolean; onUnchanged(): void },
 ): AsyncGenerator<ChangesPage, void, undefined> {
-  const { prefix, limit, waitSecs = WAIT_SECS, signal } = options;
+  const { prefix, limit, waitSecs = WAIT_SECS, onFailed, signal } = options;
   const { clock, sleeper } = service.world;
   const nextWait = (): number => (list?.mayWait() === false ? 0 : waitSecs);
   let wait = list ? 0 : waitSecs;
   for (let { since } = options; ; wait = nextWait()) {
-    const query = queryOf({ wait, prefix, limit, since });
+    const query = queryOf({ wait, prefix, limit, since, failed: onFailed && 'skip' });
     const path = `/v1/streams/${segment(stream)}/changes/${segment(kind)}?${query}`;
     const requestedAtMs = clock.monotonic();
     const request = { method: 'GET', path, signal, waitMs: wait * 1000 } as const;
-    const reading = service.call(request, (response) => ({
-      ...pageIn(Members.of(response.body)),
-      ...warningIn(response),
-    }));
+    let failures: readonly FailedKey[] = [];
+    const reading = service.call(request, (response) => {
+      const members = Members.of(response.body);
+      failures = failuresIn(members);
+      return { ...pageIn(members), ...warningIn(response) };
+    });
     const page: ChangesPage | null = await unlessAborted(reading, signal);
     if (page === null) return;
     if (page.next === since) {
@@ -72,6 +75,7 @@ export async function* changesOf(
       if (leftMs > 0 && wait === nextWait()) await sleeper.sleep(leftMs, signal);
       continue;
     }
+    for (const failure of failures) onFailed?.(failure);
     yield page;
     since = page.next;
   }

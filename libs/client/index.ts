@@ -2,6 +2,7 @@ export { escapeToken as escapeClaim } from '@tidemark/kernel';
 export type { ChangesOptions, ChangesPage } from './changes.ts';
 export { connectConsumer, type ConsumeOptions, ConsumerClient } from './consume.ts';
 export type { TokenSource } from './credentials.ts';
+export type { FailedKey, FailureOptions } from './failed-keys.ts';
 export * from './fold-client.ts';
 export type { FoldedDocument } from './folded-document.ts';
 export * from './ingest-client.ts';

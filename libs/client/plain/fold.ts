@@ -1,10 +1,6 @@
 import type { ChangesOptions, ChangesPage as ExactPage, Deletions } from '../changes.ts';
-import {
-  FoldClient as ExactClient,
-  type FailureOptions,
-  type Late,
-  type ListOptions as ExactListOptions,
-} from '../fold-client.ts';
+import type { FailureOptions } from '../failed-keys.ts';
+import { FoldClient as ExactClient, type Late, type ListOptions as ExactListOptions } from '../fold-client.ts';
 import type { FoldedDocument as ExactDocument } from '../folded-document.ts';
 import { type Query, QUERY_OPTIONS, type QueryResult as ExactResult } from '../query.ts';
 import type { CallOptions, ConnectOptions } from '../service.ts';
@@ -24,7 +20,7 @@ export interface ReadOptions extends CallOptions {
   readonly minOp?: string | null;
 }
 
-export type { FailedKey } from '../fold-client.ts';
+export type { FailedKey } from '../failed-keys.ts';
 
 export interface DocumentOptions extends ReadOptions, FailureOptions {
   /** A writer whose next write is to win over what this read finds, also over a deletion. */
@@ -129,7 +125,7 @@ export class FoldClient {
     kind: string,
     options: ChangesOptions = {},
   ): AsyncGenerator<ChangesPage<Fields>, void, undefined> {
-    only(options, 'since prefix limit waitSecs signal');
+    only(options, 'since prefix limit waitSecs onFailed signal');
     for await (const page of this.#exact.changes(stream, kind, options))
       yield { ...(page as Omit<ExactPage, 'deletedLamport'>), ...plainPage<Fields>(page) };
   }
