@@ -64,7 +64,7 @@ export async function runOn(stores: Record<string, string>): Promise<void> {
   hasIndexes = stores.FOLD_VIEWS !== 'dynamodb';
   relay = connectRelay(await start('relay'));
   fold = connectFold(await start('fold-worker'));
-  await services.at(-1)!.logs(({ message }) => message === 'indexes are ready');
+  if (hasIndexes) await services.at(-1)!.logs(({ message }) => message === 'indexes are ready');
   const checks = [oddValues, ranges, oddBounds, mergedFields, events, writeAfterDeletion, wrongClock];
   for (const check of checks) await check(check.name);
 }
