@@ -24,7 +24,9 @@ export function jointMessage(text: string, size = 0): JointMessage<string> {
 export function publishingJointly(broker: PostgresQueues): Broker {
   const [plainly, jointly] = [broker.publish.bind(broker), broker.jointlyWith(specIds)];
   broker.publish = async (topic, body, options = {}) => {
-    const { idempotencyKey = null } = options;
+    const { idempotencyKey = null, link } = options;
+    // A joint publish stores a whole window or nothing. Only a window that was declined becomes a chain.
+    if (link !== undefined) return plainly(topic, body, options);
     const id = idempotencyKey === null ? null : JSON.stringify([topic.queueName, idempotencyKey]);
     const outcome = await jointly(topic, [{ body, idempotencyKey, id }]);
     return outcome.kind === 'declined' ? plainly(topic, body, options) : outcome;
