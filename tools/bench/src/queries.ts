@@ -1,9 +1,10 @@
 // Queries over HTTP on the README's total with its rollups, beside the last release and beside GROUP BY on an indexed
 // table of the events. Linux only.
-//   node tools/bench/src/queries.ts [--quick] [sqlite] [postgres] [daily] [busy] [monthly] [year]
+//   node tools/bench/src/queries.ts [--quick] [--rounds N] [sqlite] [postgres] [daily] [busy] [monthly] [year]
 //   node tools/bench/src/queries.ts --publish
 //
-// The first query after a start takes longer, until its code is compiled.
+// The first query after a start takes longer, until its code is compiled. With the default of three rounds, the ratio
+// of a small query can be off by half. Repeat a doubtful one with --rounds 15.
 //
 // The chart is compared with an index on the day, and the other rows with one on the customer.
 import { strict as assert } from 'node:assert';
@@ -62,10 +63,11 @@ const STORES = ['sqlite', 'postgres'] as const;
 const SHAPES = ['daily', 'busy', 'monthly', 'year'] as const;
 const publishMode = readPublishMode('queries');
 const { values: flags, positionals: words } = parseArgs({
-  options: { quick: { type: 'boolean' }, ...PUBLISH_OPTIONS },
+  options: { quick: { type: 'boolean' }, rounds: { type: 'string' }, ...PUBLISH_OPTIONS },
   allowPositionals: true,
 });
-const ROUNDS = flags.quick ? 1 : 3;
+const ROUNDS = Number(flags.rounds ?? (flags.quick ? 1 : 3));
+assert(Number.isInteger(ROUNDS) && ROUNDS > 0, '--rounds takes a whole number above 0');
 /** A turn repeats its query for this long, because the kernel reports a server's CPU time in steps of 10 ms. */
 const TURN_MS = 400;
 /** The CPU time that a fold-worker spends on a query before it is measured, so that its code is compiled. */
