@@ -404,8 +404,10 @@ async function backlog(store: Store): Promise<void> {
   const all = systems.map((system) => new PushesBeside(system, BATCHES, events));
   try {
     for (const system of systems) await fillQueue(system, BATCHES, events);
-    for (let start = 0; start < starts; start++)
+    for (let start = 0; start < starts; start++) {
+      console.error(`Start ${start + 1} of ${starts} on ${store}`);
       for (const pushes of start % 2 === 0 ? all : all.toReversed()) await pushes.turn(leadMs, laterPushes);
+    }
   } finally {
     for (const system of systems) await system.stop();
   }
