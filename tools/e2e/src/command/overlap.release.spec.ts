@@ -108,10 +108,11 @@ describe('a plain import', () => {
   test('fails the invoices until the files that it could not check have passed', async () => {
     await site.succeed('ingest first.csv --table unchecked');
     const invoice = 'invoice unchecked usage unchecked-invoices --by customer --month 2026-04 --first';
-    const { stderr } = await site.command('ingest first.csv --table unchecked --from-line 3');
-    expect(await site.command(invoice)).toMatchObject({ code: 1, stderr: like(/or was not checked/) });
+    await site.command('ingest first.csv --table unchecked --from-line 3');
+    const failed = await site.command(invoice);
+    expect(failed).toMatchObject({ code: 1, stderr: like(/or was not checked/) });
     await site.succeed('ingest first.csv --table unchecked');
-    await site.succeed(/run: tidemark (consumers remove .*)/.exec(stderr)![1]!);
+    await site.succeed(/run: tidemark (consumers remove .*)/.exec(failed.stderr)![1]!);
     expect(await site.command(invoice)).toMatchObject({ code: 0, stdout: like(/acme +4 +10\n/) });
   });
 
