@@ -23,7 +23,7 @@ spec:
           containers:
             - name: invoice
               # Put your registry in front, if the chart has image.registry.
-              image: tidemark-relay:0.13.0
+              image: tidemark-relay:0.14.0-dev
               command: [tidemark, invoice, calls, usage, 's3://billing/invoices', --by=customer, --month=last, --json]
               args: ['--relay=http://tidemark-relay:8787', '--fold=http://tidemark-fold-worker:8789']
               # It has TIDEMARK_TOKEN and AWS_REGION. Without a role, also AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
