@@ -7,7 +7,7 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { until } from '@tidemark/kernel/testing';
 import { connectFold, connectRelay, type Op, valueOf, writer } from '@tidemark/libs-client/plain';
-import { LAST_RELEASE, SECOND_RELEASE, type Service, startGateway } from '@tidemark/tools-services';
+import { FIFTEENTH_RELEASE, SECOND_RELEASE, type Service, startGateway } from '@tidemark/tools-services';
 import { skipped, type StartedService } from '@tidemark/tools-services/testing';
 import {
   Application,
@@ -410,15 +410,15 @@ gatewayTest('a reload does not replay older states, also beside another tab', as
   expect(await page.evaluate('counts')).toEqual([4, 5]);
 });
 
-const LAST_RELEASED_WRITER = `
+const WRITER_OF_A_REFUSED_OP = `
   import { writer } from './client/plain.js';
   const me = writer({ stream: 'u-ben' });
   me.setText('item', 'a', 'title', 'Half of a character: \\ud83d');
   me.set('item', 'b', 'title', 'Left behind');
   console.log(JSON.stringify(me.state));`;
 
-gatewayTest('ops that the last release left are pushed, and a refused one is reported once', async (browser) => {
-  const printed = await runWithClient(await buildRelease(LAST_RELEASE), LAST_RELEASED_WRITER);
+gatewayTest('ops that 0.12.0 left are pushed, and a refused one is reported once', async (browser) => {
+  const printed = await runWithClient(await buildRelease(FIFTEENTH_RELEASE), WRITER_OF_A_REFUSED_OP);
   const page = await leaveInBrowser(await browser.newContext(), JSON.parse(printed) as Record<string, string>);
   const alerts: string[] = [];
   page.on('dialog', (dialog) => {

@@ -1,6 +1,6 @@
 /** What an operator does with projections, on the built services. */
 import { DatabaseSync } from 'node:sqlite';
-import { LAST_RELEASE } from '@tidemark/tools-services';
+import { FIFTEENTH_RELEASE } from '@tidemark/tools-services';
 import { CallsSite, calls } from '../partitions/job.ts';
 import { untilPasses } from '../testing/deployment.ts';
 import { buildRelease } from '../testing/release.ts';
@@ -86,7 +86,7 @@ test('PRJ-3: a failed key shows everywhere, and a void ends that, in a table wit
   );
 });
 
-test('PRJ-4, OPS-5: an edited import is refused or accepted, and after a removal the last release folds on', async () => {
+test('PRJ-4, OPS-5: an edited import is refused or accepted, and after a removal 0.12.0 folds on', async () => {
   await using site = await CallsSite.on('sqlite');
   site.writeTable({ ordered: true });
   site.set({ FOLD_REDUCERS: writeModule(site, 'first') });
@@ -114,7 +114,7 @@ test('PRJ-4, OPS-5: an edited import is refused or accepted, and after a removal
   views.exec(`UPDATE marks SET revisions = replace(revisions, '["(paused)","9"]', '["(paused)","9"],["(lost)","6"]')`);
   const notes = () => JSON.stringify(views.prepare('SELECT revisions FROM marks').all()).match(/\((paused|lost)\)/g);
 
-  const [current, last] = [site.build, await buildRelease(LAST_RELEASE)];
+  const [current, last] = [site.build, await buildRelease(FIFTEENTH_RELEASE)];
   await site.switchTo(last);
   await site.send(calls(12, 15));
   await untilPasses(async () => expect(await site.tidemark('fold', 'status')).toMatch(/0\.calls.*others/));

@@ -51,10 +51,6 @@ test('CON-9: a Stripe handler gets its refused events after a wrong secret, a ki
   expect(handled).toEqual(new Set(['a', 'b']));
 
   await site.stop();
-  // A rollback removes the fields that the last release does not know.
-  const file = JSON.parse(readFileSync(site.path('webhooks.json'), 'utf8'));
-  delete file.webhooks[0].added;
-  site.write('webhooks.json', JSON.stringify(file));
   site.build = await buildRelease(LAST_RELEASE);
   refusedIds.clear();
   await site.start(['relay']);

@@ -200,9 +200,6 @@ test('a replay is accepted, except by Linear, whose old events park_on sets asid
 test('the webhook continues after a rollback and an upgrade, and adds its API version to an event without one', async () => {
   await site.stop();
   site.build = await buildRelease(LAST_RELEASE);
-  const file = JSON.parse(readFileSync(fileOf('webhooks.json'), 'utf8'));
-  for (const webhook of file.webhooks) delete webhook.added;
-  site.write('webhooks.json', JSON.stringify(file));
   await site.start(['relay', 'ingest']);
   expect(await deliver(`http://${site.env.INGEST_ADDR}/v1/in/0`, 'shopify', 'd')).toBe(200);
   await expectIds('shopify', ['a', 'b', 'c', 'c', 'd']);
