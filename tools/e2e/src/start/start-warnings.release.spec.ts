@@ -1,6 +1,8 @@
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { connectIngest, worldOf } from '@tidemark/libs-client';
+import { anOp } from '@tidemark/op-store/testing';
+import { encodePush } from '@tidemark/wire';
 import { ask } from '../testing/http.ts';
 import { Launcher, type Site, newSite } from '../testing/launcher.ts';
 import { root } from '../testing/root.ts';
@@ -56,13 +58,14 @@ test('FLD-7: a declaration that changed without a higher revision is on the term
   const file = path.join(site.folder, 'reducers.json');
   const start = (merge: string) => {
     const documents = { bill: { total: merge } };
-    writeFileSync(file, JSON.stringify({ version: 1, domains: { bills: { revision: 3, documents, ops: [] } } }));
+    const ops = [{ when: {}, writes: [{ kind: 'bill', id: '{target_id}', set: { total: '{op_id}' } }] }];
+    writeFileSync(file, JSON.stringify({ version: 1, domains: { bills: { revision: 3, documents, ops } } }));
     return new Launcher({ ...site, env: { ...site.env, FOLD_REDUCERS: file } });
   };
   launcher = start('last');
   await launcher.says(/Try:/);
-  await post('x1');
-  await ask(`${site.urls.fold}/v1/streams/0.events/watermark?min_seq=1&wait=20`);
+  await ask(`${site.urls.relay}/streams/s/ops`, encodePush([anOp({ domain: 'bills' })]));
+  await ask(`${site.urls.fold}/v1/streams/s/watermark?min_seq=1&wait=20`);
   launcher.signal('SIGTERM');
   expect(await launcher.ended).toMatchObject({ code: 0, stderr: '' });
 
