@@ -27,7 +27,6 @@ import { type Model, STORES } from './model.ts';
 const FILTERS: readonly Filter[] = [null, ['acme'], ['acme', 'globex'], ['globex', 'initech'], CUSTOMERS];
 
 const hasRecords = ({ ledger }: Model): boolean => ledger.records.length > 0;
-const isUpgraded = (model: Model): boolean => model.isUpgraded;
 const hasInvoice = ({ ledger }: Model): boolean => currentPeriod(ledger) > 0;
 const keptOf = ({ records }: Ledger): Usage[] => records.filter(({ fate }) => fate === 'kept');
 const isStored = ({ flaw }: Usage): boolean => flaw !== 'reused id' && flaw !== 'amount as text';
@@ -53,7 +52,7 @@ function sendingFlawed(flaws: readonly Flaw[], weight: number): Action {
 function reportedOnce(mishap: string, cause: (like: Usage, site: Deployment) => Promise<unknown>): Action {
   return {
     weight: 2,
-    isPossible: (model) => model.isUpgraded && model.meter.isSender && !model.meter.reported.has(mishap),
+    isPossible: (model) => model.meter.isSender && !model.meter.reported.has(mishap),
     async run(model, site, pick) {
       const record = addRecord(model.ledger, { customer: pick(customersOf(model.ledger)) });
       await send(model, site, [record]);
@@ -94,7 +93,6 @@ export const BILLING_ACTIONS: Readonly<Record<string, Action>> = {
     async run(model, site, pick) {
       await postUsage(model, site, pick);
       model.meter.charts++;
-      noteRebuild(model);
       await reviseMeter(model.meter, site);
       if (hasInvoice(model)) await postLate(model, site, pick);
     },
@@ -119,8 +117,8 @@ export const BILLING_ACTIONS: Readonly<Record<string, Action>> = {
   'post a refused record': thenBilled(sendingFlawed(['amount as text'], 2)),
   'omit the customer': thenBilled(sendingFlawed(['no customer'], 2)),
   'post a flawed record': thenBilled(sendingFlawed(['unreadable time', 'unset clock', 'no amount'], 3)),
-  'omit a field of the filter': thenBilled({ ...sendingFlawed(['renamed field'], 2), isPossible: isUpgraded }),
-  'post a plausible flaw': thenBilled({ ...sendingFlawed(['next year', 'no seats'], 2), isPossible: isUpgraded }),
+  'omit a field of the filter': thenBilled(sendingFlawed(['renamed field'], 2)),
+  'post a plausible flaw': thenBilled(sendingFlawed(['next year', 'no seats'], 2)),
   'have a batch refused': reportedOnce('a refused batch', async (_record, site) => {
     const headers = { 'content-type': 'text/plain' };
     assert.equal((await site.fetch('ingest', '/v1/in/0/meter', { body: [], headers })).status, 415);
@@ -128,7 +126,7 @@ export const BILLING_ACTIONS: Readonly<Record<string, Action>> = {
   'omit the id': reportedOnce('a record without an id', (record, site) =>
     site.post('ingest', '/v1/in/0/meter', { body: buildFreeRecord(record) }),
   ),
-  'import an overlapping file': { isPossible: isUpgraded, run: importOverlapping },
+  'import an overlapping file': { isPossible: ({ isUpgraded }) => isUpgraded, run: importOverlapping },
   'retry with a later time': { weight: 2, isConcurrent: true, run: retryLater },
   'stop the sender': { weight: 2, isPossible: canNoticeSilence, run: stopSender },
   'change the filter': {
@@ -180,10 +178,7 @@ export const BILLING_ACTIONS: Readonly<Record<string, Action>> = {
   },
   'move to another store': {
     isPossible: (model) => hasRecords(model) && model.stores.length < STORES.length - 1,
-    run(model, site, pick) {
-      noteRebuild(model);
-      return ACTIONS['move to another store']!.run(model, site, pick);
-    },
+    run: ACTIONS['move to another store']!.run,
   },
   upgrade: { ...ACTIONS.upgrade!, weight: 6 },
 };
@@ -259,11 +254,6 @@ async function importOverlapping(model: Model, site: Deployment, pick: Pick): Pr
   await site.tidemark(...command, '--accept=overlap');
 }
 
-function noteRebuild({ isUpgraded: isCounted, meter, ledger }: Model): void {
-  if (isCounted && meter.hasUncountedFlaw)
-    ledger.incidents.push('a rebuild that counts a flaw from before the upgrade');
-}
-
 /** Only a whole period without events is noticed, after one with events, in a folder for all customers. */
 function canNoticeSilence(model: Model): boolean {
   const { filter, filters, records } = model.ledger;
@@ -277,10 +267,7 @@ function canNoticeSilence(model: Model): boolean {
 /** For a whole period the sender sends nothing, or renames the field by which the total selects records. */
 async function stopSender(model: Model, site: Deployment, pick: Pick): Promise<void> {
   const { ledger, meter } = model;
-  if (pick([true, false])) {
-    await send(model, site, [addRecord(ledger, { customer: 'acme', flaw: 'renamed field' })]);
-    meter.hasUncountedFlaw ||= !model.isUpgraded;
-  }
+  if (pick([true, false])) await send(model, site, [addRecord(ledger, { customer: 'acme', flaw: 'renamed field' })]);
   meter.silentPeriod = currentPeriod(ledger);
   ledger.incidents.push('a silent sender');
   assert.ok(await bill(model, site), 'a period without usage was billed without --accept');

@@ -99,8 +99,6 @@ export interface Meter {
   isSplit: boolean;
   /** The last period in which the sender was silent. */
   silentPeriod: number | null;
-  /** The previous release has folded a record with a renamed field, which only a rebuild reports. */
-  hasUncountedFlaw: boolean;
   /** The mishaps that the sequence has had. */
   readonly reported: Set<string>;
   readonly invoices: { passed: number; accepted: number };
@@ -162,7 +160,6 @@ export function newModel(store: Store, isUpgraded: boolean): Model {
       voids: [],
       isSplit: false,
       silentPeriod: null,
-      hasUncountedFlaw: false,
       reported: new Set(),
       invoices: { passed: 0, accepted: 0 },
     },

@@ -33,9 +33,8 @@ const sourceOf = ({ revision, failsAt }: Module): string => `export default { pr
     fold: (state, { data }) => [...(state ?? []), data.amount] },
 ] };`;
 
-/** The previous release knows no projections, so it gets the module with its upgrade. */
 export function writeModule(model: Model, site: Deployment): void {
-  if (model.isUpgraded) site.set({ FOLD_REDUCERS: site.write('module.mjs', sourceOf(moduleOf(model))) });
+  site.set({ FOLD_REDUCERS: site.write('module.mjs', sourceOf(moduleOf(model))) });
 }
 
 /** Without this, new states cannot be computed. */
@@ -45,20 +44,11 @@ export const PROJECTION_ACTIONS: Readonly<Record<string, Action>> = {
   ...ACTIONS,
   // A split ends the projections of the sales for good, so it is rarer here.
   split: { ...ACTIONS.split!, weight: 1 },
-  upgrade: {
-    ...ACTIONS.upgrade!,
-    weight: 8,
-    isPossible: (model) => !model.isUpgraded && hasAllOps(model),
-    async run(model, site, pick) {
-      model.isUpgraded = true;
-      writeModule(model, site);
-      await ACTIONS.upgrade!.run(model, site, pick);
-    },
-  },
+  upgrade: { ...ACTIONS.upgrade!, weight: 8 },
   'revise the projections': {
     weight: 3,
     isConcurrent: true,
-    isPossible: (model) => model.isUpgraded && hasAllOps(model),
+    isPossible: hasAllOps,
     async run(model, site, pick) {
       const amounts = entriesOf(model, '0.sales').map(({ amount }) => amount);
       const failsAt = pick([null, model.serial + 2, pick([model.serial + 1, ...amounts])]);
@@ -99,7 +89,6 @@ function foldSales(model: Model): Expected {
 
 export async function checkProjections(model: Model, site: Deployment): Promise<void> {
   await check(model, site);
-  if (!model.isUpgraded) return;
   const notes = entriesOf(model, 'notes').map(({ amount }) => amount);
   await checkKind(site, 'notes', 'memo', notes.length > 0 ? { all: notes } : {});
   if (model.isSplit)
@@ -161,7 +150,7 @@ async function readStates(site: Deployment, stream: string, kind: string, query 
 
 export async function finishProjections(model: Model, site: Deployment): Promise<void> {
   await checkProjections(model, site);
-  if (!model.isUpgraded || model.isSplit) return;
+  if (model.isSplit) return;
   // Doctor would warn of the flawed events that came with the posts.
   if (model.strays.splice(0).length > 0) await site.tidemark('erase', 'calls', '--yes');
   if (foldSales(model).failed === undefined) await checkHealth(model, site);
