@@ -22,7 +22,6 @@ beforeEach(async () => {
   };
   const erasure = async (stream: string) => ({
     erasedThrough: await fold.opStore.floor(stream),
-    erasedAgainThrough: 0n,
   });
   const timelines = { base: 0n, refresh: async () => {}, jumps: async () => [], erasure };
   restore = (base) => void (timelines.base = base);

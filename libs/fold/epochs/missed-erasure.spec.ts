@@ -7,7 +7,7 @@ import { MemoryTables, PER_CUSTOMER, bodyOfRides, rest, ride, shownTotals } from
 const S = '0.events';
 
 /** Rides 1 and 2 are erased from the log alone, and ride 3 follows. */
-async function erased({ isFolded = true, erasure = {} }) {
+async function erased({ isFolded = true, erasure = {}, followed = 0n }) {
   const [rig, tables] = [new Rig(), new MemoryTables().set(S, 1, PER_CUSTOMER)];
   await ride(rig, S, 1, 2);
   if (isFolded) await rest(rig.worker({ tables }));
@@ -18,6 +18,7 @@ async function erased({ isFolded = true, erasure = {} }) {
     refresh: async () => {},
     jumps: async () => [],
     erasure: async () => ({ erasedThrough: 2n, ...erasure }),
+    followedErasures: async () => [followed],
   };
   const worker = rig.worker({ tables, timelines });
   await worker.look(S).then(() => rest(worker));
@@ -36,9 +37,34 @@ test('ERA-1: a total that counts erased events warns until they are removed, and
   const { worker, operator, read } = await erased({});
   expect(await read()).toEqual([bodyOfRides([1, 2, 3]), WARNING]);
   expect(worker.totals.warnings()).toEqual([WARNING]);
+  expect((await operator.streams(null, 9)).streams).toMatchObject([{ keeps_erased: true }]);
   await operator.erase(S, 'last').then(() => rest(worker));
   expect(await read()).toEqual([bodyOfRides([3]), null]);
   expect(worker.totals.warnings()).toEqual([]);
+  expect((await operator.streams(null, 9)).streams[0]).not.toHaveProperty('keeps_erased');
+});
+
+test('ERA-1: a sweep follows the erasure of a stream that had a turn just before, and reads no other floor', async () => {
+  const [rig, tables] = [new Rig(), new MemoryTables().set(S, 1, PER_CUSTOMER)];
+  const followedErasures = async (streams: readonly string[]) =>
+    (await rig.opStore.ends(streams)).map(({ erasedThrough }) => erasedThrough);
+  const timelines = { base: 0n, refresh: async () => {}, jumps: async () => [], followedErasures };
+  const worker = rig.worker({ tables, timelines });
+  for (const stream of [S, '0.other']) await ride(rig, stream, 1, 2);
+  await rest(worker);
+  await rig.opStore.erase(S);
+  const floor = jest.spyOn(rig.opStore, 'floor');
+  worker.sweepNow();
+  await rest(worker);
+  expect(await shownTotals(rig.views, S)).toEqual({});
+  expect(floor).not.toHaveBeenCalledWith('0.other');
+  expect(await rig.views.dropEpochs(S, 100)).toBe(0);
+});
+
+test('ERA-2: no worker follows an erasure once later ops are deleted too, and the list of streams says so', async () => {
+  const { rig, operator } = await erased({ followed: 1n });
+  expect((await shownTotals(rig.views, S)).Bo).toEqual(bodyOfRides([1, 2, 3]));
+  expect((await operator.streams(null, 9)).streams).toMatchObject([{ keeps_erased: true }]);
 });
 
 test('the total and its warning stay readable while the log is down', async () => {
@@ -49,7 +75,7 @@ test('the total and its warning stay readable while the log is down', async () =
 });
 
 test.each([
-  ['LIF-10: an erasure that a restore has repeated', { erasure: { erasedAgainThrough: 2n } }, [3]],
+  ['ERA-1: an erasure that workers follow', { followed: 2n }, [3]],
   ['new views of an erased stream', { isFolded: false }, [3]],
   ['ops that retention has deleted', { erasure: { erasedThrough: 0n } }, [1, 2, 3]],
 ])('%s: the total is right, without a warning', async (_, given, rides) => {

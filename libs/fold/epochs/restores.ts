@@ -16,7 +16,9 @@ export interface FoldTimelines {
   /** Further seqs that lost ops may have had, before the last op below a jump. */
   holes?(stream: string, last: bigint): Promise<readonly Gap[]>;
   /** Tells an erasure from a deletion by retention. Both raise the floor. */
-  erasure?(stream: string): Promise<Pick<StreamLifetime, 'erasedThrough' | 'erasedAgainThrough'>>;
+  erasure?(stream: string): Promise<Pick<StreamLifetime, 'erasedThrough'>>;
+  /** For each stream, where the erasure ends that workers repeat in their views, or 0 if it has none. */
+  followedErasures?(streams: readonly string[]): Promise<readonly bigint[]>;
 }
 
 export interface RestoreOptions {

@@ -89,12 +89,25 @@ export class Timelines {
         .catch(() => {});
   }
 
-  async erasure(stream: string): Promise<Pick<StreamLifetime, 'erasedThrough' | 'erasedAgainThrough'>> {
+  async erasure(stream: string): Promise<Pick<StreamLifetime, 'erasedThrough'>> {
     const { database, lifetime } = this.#options;
     const state = await lifetime.stream(stream);
     if (lifetime.kind === 'two_phase' || (await lifetime.log()) !== null) return state;
     // Without retention and archive, only the database knows of an erasure.
     return { ...state, erasedThrough: await database.floor(stream) };
+  }
+
+  /**
+   * Returns for each stream where the erasure ends that folds follow, or 0 if it has none. That is one which `erase`
+   * made, or which a restore repeated. In SQL it takes at most two statements.
+   */
+  async followedErasures(streams: readonly string[]): Promise<bigint[]> {
+    const { database, lifetime } = this.#options;
+    const ends = await database.ends(streams);
+    const others = ends.filter((end) => this.base > 0n && end.erasedThrough > 0n && !end.endsViews);
+    const states = others.length > 0 ? await lifetime.streams(others.map(({ stream }) => stream)) : [];
+    const repeated = new Map(others.map((end, at) => [end, states[at]!.erasedAgainThrough]));
+    return ends.map((end) => (end.endsViews ? end.erasedThrough : (repeated.get(end) ?? 0n)));
   }
 
   /**

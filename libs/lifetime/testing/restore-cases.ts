@@ -34,7 +34,38 @@ const basesOf = async ({ parts }: Rig) => (await parts.lifetime.log())!.bases;
 const eventAt = (ms: number, opId = 'queue:7') =>
   anOp({ domain: 'event', site: 0n, opId, wallClock: new Date(ms).toISOString() });
 
+const followedErasures = async ({ parts }: Rig, ...streams: string[]) => {
+  const timelines = new Timelines(parts);
+  await timelines.refresh();
+  return timelines.followedErasures(streams);
+};
+
 const recoverCases: readonly LifetimeCase[] = [
+  {
+    title: 'ERA-1: folds follow an erasure that an earlier release stored only once it is repeated',
+    async run(rig) {
+      for (const stream of ['s', 'old', 'kept']) await rig.push(2, 'op', stream);
+      await rig.log.erase('s');
+      // This stores what `erase` of an earlier release did.
+      await rig.parts.lifetime.eraseThrough('old', 2n);
+      expect(await followedErasures(rig, 's', 'old', 'kept', 'unknown')).toEqual([2n, 0n, 0n, 0n]);
+      await rig.log.erase('old', 2n);
+      await rig.push(1, 'later', 's');
+      expect(await followedErasures(rig, 's', 'old')).toEqual([2n, 2n]);
+      await rig.parts.lifetime.eraseThrough('s', 3n);
+      expect(await followedErasures(rig, 's')).toEqual([0n]);
+    },
+  },
+  {
+    title: 'LIF-10: folds follow an erasure that a restore has repeated',
+    async run(rig) {
+      await rig.push(2);
+      await rig.retain({});
+      const copy = await rig.place.copy();
+      await rig.log.erase('s');
+      expect(await followedErasures(await restore(rig, copy), 's')).toEqual([2n]);
+    },
+  },
   {
     title: 'LIF-15: an original whose archive a copy has taken does not repeat the erasures of that copy',
     async run(rig) {

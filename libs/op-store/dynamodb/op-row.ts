@@ -23,6 +23,8 @@ export const COUNTER_SEQ = 0n;
 /** Attributes of the counter: see {@link Removed}. */
 export const TRUNCATED_THROUGH = 'truncated_through';
 export const ERASED_THROUGH = 'erased_through';
+/** The last erasure that folds follow: see StreamEnd.endsViews. */
+export const VIEWS_ERASED_THROUGH = 'views_erased_through';
 
 export function itemKey(stream: string, seq: bigint): Item {
   return { stream_id: { S: stream }, seq: { N: String(seq) } };
@@ -77,6 +79,11 @@ export interface Removed {
 export function toRemoved(item: Item = {}): Removed {
   const row = new Row(item);
   return { truncated: row.count(TRUNCATED_THROUGH), erased: row.count(ERASED_THROUGH) };
+}
+
+/** `item` is the counter's item. */
+export function toViewsErased(item: Item = {}): bigint {
+  return new Row(item).count(VIEWS_ERASED_THROUGH);
 }
 
 export function toSeq(item: Item): bigint {

@@ -36,6 +36,8 @@ import {
   toCounter,
   toRemoved,
   toSeq,
+  toViewsErased,
+  VIEWS_ERASED_THROUGH,
 } from './op-row.ts';
 import { OpsTable } from './ops-table.ts';
 
@@ -61,7 +63,9 @@ export async function ends(table: OpsTable, streams: readonly string[]): Promise
   const endOf = async (stream: string): Promise<StreamEnd> => {
     const counter = counters.get(stream);
     try {
-      return { stream, head: toCounter(counter).next, erasedThrough: toRemoved(counter).erased };
+      const erasedThrough = toRemoved(counter).erased;
+      const endsViews = erasedThrough > 0n && toViewsErased(counter) >= erasedThrough;
+      return { stream, head: toCounter(counter).next, erasedThrough, ...(endsViews && { endsViews }) };
     } catch (thrown) {
       if (!isCorrupt(thrown)) throw thrown;
       return { stream, head: await table.top(stream), erasedThrough: 0n };
@@ -192,6 +196,18 @@ export async function erase(options: StreamEraseOptions, stream: string, top: bi
     if (erased === 0n || outcome !== 'not-done') throw thrown;
     const progress = `${message}; ${erased} ops of the stream are erased, the others are not`;
     throw new Fault(code, progress, { outcome: 'partly', cause: thrown });
+  }
+}
+
+/** Makes folds follow the stream's last erasure. A counter that cannot be read has recorded none. */
+export async function endViews(options: StreamEraseOptions, stream: string): Promise<void> {
+  try {
+    const { erased } = await options.table.removed(stream);
+    if (erased > 0n) await raise(options, stream, VIEWS_ERASED_THROUGH, erased);
+  } catch (cause) {
+    if (isCorrupt(cause)) return;
+    const { code, message } = asFault(cause);
+    throw new Fault(code, `erased, but its documents stay: erase it again; ${message}`, { outcome: 'partly', cause });
   }
 }
 

@@ -59,6 +59,7 @@ export const CHECKS: readonly Check[] = [
   { area: 'fold', alert: 'TidemarkDocumentsRefused', find: services.refusedReads },
   { area: 'fold', alert: 'TidemarkDocumentsRefused', find: fold.failedProjections },
   { area: 'fold', alert: 'TidemarkServiceWarning', find: fold.wrongTotals },
+  { area: 'fold', alert: 'TidemarkServiceWarning', find: fold.erasedDocuments },
   { area: 'fold', alert: 'TidemarkEventsNotCounted', find: fold.totalGaps },
   { area: 'fold', alert: 'TidemarkViewIncomplete', find: fold.truncatedViews },
   { area: 'consumers', alert: 'TidemarkConsumerStalled', find: consumers.stalled },

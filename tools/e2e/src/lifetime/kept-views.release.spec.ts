@@ -2,6 +2,7 @@
 import { cpSync } from 'node:fs';
 import path from 'node:path';
 import { anOp } from '@tidemark/op-store/testing';
+import { eraseLogOnly } from '../testing/earlier-erasure.ts';
 import { eventually } from '../testing/eventually.ts';
 import { ask, push } from '../testing/http.ts';
 import { backedUp, start, tidemarkLog } from '../testing/lifetime-drill.ts';
@@ -13,7 +14,9 @@ jest.setTimeout(180_000);
 beforeAll(buildServices);
 
 /** The log has the op `kept` of the stream `old`. The views also have an op `lost` of it, and one of `new`. */
-async function olderLog(beforeBackup?: (relay: string) => Promise<unknown>): Promise<NodeJS.ProcessEnv> {
+async function olderLog(
+  beforeBackup?: (relay: string, folder: string) => Promise<unknown>,
+): Promise<NodeJS.ProcessEnv> {
   const env = { TIDEMARK_DATA: newFolder(), RELAY_ADDR: '127.0.0.1:0', FOLD_ADDR: '127.0.0.1:0' };
   const [relay, fold] = await Promise.all([start('relay', env), start('fold-worker', env)]);
   const pushAndFold = async (stream: string, id: string): Promise<void> => {
@@ -22,7 +25,7 @@ async function olderLog(beforeBackup?: (relay: string) => Promise<unknown>): Pro
     await ask(`${fold.url}/v1/streams/${stream}/documents/item/${id}?min_op=${id}&wait=50`);
   };
   for (const stream of ['old', 'quiet']) await pushAndFold(stream, 'kept');
-  await beforeBackup?.(relay.url);
+  await beforeBackup?.(relay.url, env.TIDEMARK_DATA);
   const older = await backedUp(env);
   for (const stream of ['old', 'new']) await pushAndFold(stream, 'lost');
   await Promise.all([relay.service.stop(), fold.service.stop()]);
@@ -46,7 +49,7 @@ test('LIF-14, LIF-24: a restore names the views that will be rebuilt and succeed
 });
 
 test('LIF-24: a newer view fails a restore if it cannot be rebuilt, and fails a drill', async () => {
-  const env = await olderLog((relay) => fetch(`${relay}/v1/streams/old`, { method: 'DELETE' }));
+  const env = await olderLog((relay, folder) => eraseLogOnly(relay, folder, 'old'));
   const { code, stdout } = await restore(env, '--json');
   expect([code, stdout]).toEqual([1, expect.stringMatching(/"old".*cannot be rebuilt; restore older views/)]);
   expect(stdout).toContain('{"stream":"new","will_be_rebuilt":true}');

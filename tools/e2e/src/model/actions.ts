@@ -5,7 +5,7 @@ import { createUnpackedLog, useTinyPacks } from '@tidemark/op-store/sqlite/testi
 import { Webhook } from 'standardwebhooks';
 import { duckDbEnv } from '../export/export-site.ts';
 import { root } from '../testing/root.ts';
-import { TOTAL, byId, check, endsOf, existing, pull, routeOf, same } from './check.ts';
+import { byId, check, checkDocuments, endsOf, existing, pull, routeOf, same } from './check.ts';
 import { type Deployment, untilPasses } from '../testing/deployment.ts';
 import { SERVICES } from '../testing/fixture.ts';
 import { CALLS, sendStray } from './invoices.ts';
@@ -218,8 +218,8 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
       rules.erase(model, stream);
       if (!forgetsFold) return;
       await send(site, stream, rules.addEntries(model, stream, 2));
-      if (stream === '0.sales') assert.match(`${(await site.get('fold-worker', TOTAL)).warning}`, /--documents-only/);
-      await site.tidemark('erase', '--stream', stream, '--documents-only');
+      if (model.isUpgraded) await untilPasses(() => checkDocuments(model, site, stream));
+      else await site.tidemark('erase', '--stream', stream, '--documents-only');
     },
   },
   'back up': {

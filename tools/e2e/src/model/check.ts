@@ -131,7 +131,7 @@ async function checkLog(model: Model, site: Deployment, stream: StreamName): Pro
   entries.splice(deleted, Infinity, ...found);
 }
 
-async function checkDocuments(model: Model, site: Deployment, stream: Source): Promise<void> {
+export async function checkDocuments(model: Model, site: Deployment, stream: Source): Promise<void> {
   const route = `/v1/streams/${stream}/documents/${stream.replace('0.', '')}?limit=1000`;
   const entries = byId(entriesOf(model, stream));
   if (stream === '0.sales' && !shownOf(model).kinds.includes('sales'))

@@ -7,7 +7,10 @@ const AGAIN_MS = 300;
 /** A worker that has died never responds. */
 const PATIENCE_MS = 8000;
 
-/** An operator who erases one stream at a time, as `tidemark erase` does: first its log, and then its views. */
+/**
+ * Erases one stream at a time, as `tidemark erase` does: first its log, and then its views. If the workers sweep, it
+ * sometimes erases only the log, as an application does, and waits until they have followed.
+ */
 export class Eraser {
   done = true;
   readonly #fold: FoldWorld;
@@ -21,7 +24,7 @@ export class Eraser {
   }
 
   async erase(stream: string): Promise<void> {
-    const { judge, hosts, touched, world } = this.#fold;
+    const { judge, hosts, touched, world, plan } = this.#fold;
     const head = judge.head(stream);
     this.done = false;
     await this.#repeat(() => this.#log.erase(stream, head));
@@ -30,8 +33,10 @@ export class Eraser {
       const { operator } = hosts[world.scheduler.choices.pick(hosts.length)]!;
       return (await operator!.erase(stream, floor)).isDone || null;
     };
+    const awaitWorkers = async (): Promise<true | null> => judge.start(stream) >= floor || null;
+    const isLeft = plan.sweepMs > 0 && world.scheduler.choices.pick(2) === 0;
     // A log that had only burned seqs has no erasure for the views to follow.
-    if (floor > 0n) await this.#repeat(eraseViews);
+    if (floor > 0n) await this.#repeat(isLeft ? awaitWorkers : eraseViews);
     judge.erased(stream, floor);
     touched.add(stream);
     this.done = true;

@@ -106,6 +106,11 @@ export class FoldJudge {
     return this.#of(stream).revision;
   }
 
+  /** The shown epoch has only ops above this seq. */
+  start(stream: string): bigint {
+    return this.#of(stream).start;
+  }
+
   hasExactTotals(stream: string, revision: number): boolean {
     return this.#of(stream).exactRevision === revision;
   }
