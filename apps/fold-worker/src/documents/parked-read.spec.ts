@@ -1,4 +1,5 @@
 import { type Reducer, eventReducer } from '@tidemark/fold';
+import { anEvent } from '@tidemark/fold/testing';
 import { STREAM, startFold } from '../testing/fold.ts';
 
 /** Writes a rider for each event, and throws at the event `bad`. */
@@ -33,8 +34,8 @@ test('PRJ-3: a read that waits for a parked op is refused, even with failed=skip
   expect(await read('documents/rider?min_op=c-2')).toMatchObject({ status: 200 });
 });
 
-test('PRJ-3: a read that asks for all ops up to a parked one is refused, until that is dropped', async () => {
-  const routes = ['documents/rider?min_seq=2', 'documents/rider/a?min_seq=3', 'parts/rider/a?min_seq=head'];
+test('PRJ-3: a read up to a seq is refused for a parked op of the same writer, until that is dropped', async () => {
+  const routes = ['documents/rider?min_seq=2', 'documents/rider/a?min_seq=3', 'parts/rider/a?min_seq=3'];
   for (const route of routes) expect(await read(route)).toMatchObject(REFUSED);
   for (const route of ['documents/rider?min_seq=1', 'documents/events?min_seq=3', 'watermark?min_seq=3'])
     expect(await read(route)).toMatchObject({ status: 200 });
@@ -43,4 +44,13 @@ test('PRJ-3: a read that asks for all ops up to a parked one is refused, until t
     expect(await read(`${route}?min_seq=3&failed=skip`)).toMatchObject({ status: 200, failed });
   await fold.operator.drop(STREAM, 2n);
   for (const route of routes) expect(await read(route)).toMatchObject({ status: 200 });
+});
+
+test('PRJ-3: a parked op refuses neither other writers, nor reads at the head, nor a far later push', async () => {
+  await fold.opStore.append(STREAM, [anEvent('d', 4, { site: 77n })]);
+  await fold.append(...Array.from({ length: 998 }, (_, at) => `later${at}`));
+  while ((await fold.views.mark(STREAM))?.watermark.foldedThrough !== 1002n) await fold.worker.tick();
+  for (const seq of ['4', 'head', '1002'])
+    expect(await read(`documents/rider/a?min_seq=${seq}`)).toMatchObject({ status: 200 });
+  expect(await read('documents/rider/a?min_seq=1001')).toMatchObject(REFUSED);
 });
