@@ -30,6 +30,7 @@ spec:
                 - --month=last
                 - --day=17
                 - '--where={"cycle":17}'
+                - --ingest=http://tidemark-ingest:8788
                 - --relay=http://tidemark-relay:8787
                 - --fold=http://tidemark-fold-worker:8789
               # It has TIDEMARK_TOKEN and AWS_REGION. Without a role, also AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.

@@ -25,7 +25,10 @@ spec:
               # Put your registry in front, if the chart has image.registry.
               image: tidemark-relay:0.14.0-dev
               command: [tidemark, invoice, calls, usage, 's3://billing/invoices', --by=customer, --month=last, --json]
-              args: ['--relay=http://tidemark-relay:8787', '--fold=http://tidemark-fold-worker:8789']
+              args:
+                - --ingest=http://tidemark-ingest:8788
+                - --relay=http://tidemark-relay:8787
+                - --fold=http://tidemark-fold-worker:8789
               # It has TIDEMARK_TOKEN and AWS_REGION. Without a role, also AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
               envFrom: [{ secretRef: { name: billing } }]
               securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }

@@ -24,6 +24,7 @@ export class BillingSite {
   /** The relay's responses, by the end of their path. */
   readonly relay: Record<string, object> = {
     '/intake/0': { pending: 0 },
+    '/queues/0': { identity: null, end: 0 },
     '/intake/0/events': { has_rejects: false, former_dead_letters: 0, queue_losses: [], restores: [] },
     'events/head': { head: 0, floor: 0, erased_through: 0 },
   };
@@ -31,6 +32,8 @@ export class BillingSite {
   onQuery: (parameters: Record<string, string>) => Promise<HttpResponse | void> = async () => {};
   /** That of the next events. */
   arrival = '2025-12-15T00:00:00Z';
+  /** Whether invoices and strict queries get `--ingest`. */
+  namesIngest = true;
   readonly #ops: Op[] = [];
   #revision = 0;
   #events = 0;
@@ -76,8 +79,9 @@ export class BillingSite {
     const words = typeof line === 'string' ? line.trim().split(' ') : line;
     const args = words.map((word) => (word === 'PLACE' ? this.folder : word));
     const services = ['--fold', server.url, '--relay', server.url];
+    if (this.namesIngest && (args[0] === 'invoice' || args.includes('--strict'))) services.push('--ingest', server.url);
     const printed = await printedBy([...args, ...services]).finally(() => server.close());
-    const stderr = printed.stderr.replaceAll(this.folder, 'PLACE').replace(/ --(fold|relay) http\S+/g, '');
+    const stderr = printed.stderr.replaceAll(this.folder, 'PLACE').replace(/ --(fold|relay|ingest) http\S+/g, '');
     return { ...printed, stderr };
   }
 
