@@ -67,6 +67,12 @@ describe('a reader', () => {
     expect(await stateOf()).toMatchObject({ floor: 7n, ruleDeletedThrough: 3n });
   });
 
+  test('that only marks restated rows holds back nothing', async () => {
+    await rig.consumers.save(aConsumer({ stream: 's', name: 'restated-rows', cursor: 0n }), null);
+    await rig.cut('s', DELETE);
+    expect(await rig.floor()).toBeGreaterThan(0n);
+  });
+
   test('PAR-7: of a table holds a partition, whoever else has read that', async () => {
     const [table, partition] = ['0.calls', '0.calls~1of2'];
     await rig.push(1, 'old', table);

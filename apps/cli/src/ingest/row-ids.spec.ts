@@ -96,10 +96,51 @@ test('rows above --from-line count as occurrences', async () => {
   expect([...stored]).toEqual([like(/-2$/)]);
 });
 
-test('each file counts its own occurrences, and the command says so', async () => {
-  const printed = await ingest(TWICE, `${path.join(folder, 'export.csv')} --accept overlap`);
-  expect(printed).toMatchObject({ code: 0, stderr: like(/^note: .*join the parts/) });
-  expect(stored.size).toBe(2);
+test.each([
+  ['part.csv', 'at,n\n2026-04-02,1\n2026-04-01,1.50\n', TWICE],
+  ['part.json', '{"at":"2026-04-02"}\n\n{"at":"2026-04-01"}\n', '{"at":"2026-04-01"}\n'.repeat(2)],
+])('an equal row in %s keeps all files out, unless the job accepts that', async (name, content, first) => {
+  const part = path.join(folder, name);
+  writeFileSync(part, content);
+  const refused = { code: 1, stderr: like(/part.\w+:3: .*export.\w+ has an equal row.*join.*--accept overlap,shared/) };
+  for (const options of ['', '--dry-run', '--strict'])
+    expect(await ingest(first, `${part} --accept overlap ${options}`)).toMatchObject(refused);
+  expect(stored.size).toBe(0);
+  expect(await ingest(first, `${part} --accept overlap,shared`)).toMatchObject({ code: 0, stderr: '' });
+  expect(stored.size).toBe(3);
+});
+
+test('a pipe stops at a row that a file has too, and files without a common row get no note', async () => {
+  const part = path.join(folder, 'part.csv');
+  writeFileSync(part, 'at,n\n2026-04-02,1\n');
+  const piped = await ingest(['at,n\n2026-04-02,1\n'], `${part} --format csv --accept overlap`);
+  expect(piped).toMatchObject({ code: 1, stderr: like(/^stdin:2: .*part.csv has an equal row.*\nnothing was stored/) });
+  expect(await ingest(TWICE, `${part} --accept overlap --strict`)).toMatchObject({ code: 0, stderr: '' });
+  expect(stored.size).toBe(3);
+});
+
+test.each([
+  'Account,4711\nCurrency,EUR\n\nref,at,org,n\nA,2026-04-01,acme,1\n',
+  'Account,4711,,\nCurrency,EUR,,\n,,,\nref,at,org,n\nA,2026-04-01,acme,1\n',
+  'Account;4711\nCurrency;EUR\nref;at;org;n\nA;2026-04-01;acme;1\n',
+  'Account,4711\nat,April\nref,at,n\nA,2026-04-01,1\n',
+])('the labels of %j are titles, because the header names what the table reads', async (content) => {
+  expect(await ingest(content, '--accept overlap --strict')).toMatchObject({ code: 0, stderr: '' });
+  expect(stored.size).toBe(1);
+});
+
+test.each([
+  'B,2026-03-31,acme\n\nref,at,org,n\nA,2026-04-01,acme,1\n',
+  '2026-03-31,5\n\nref,at,org,n\nA,2026-04-01,acme,1\n',
+  'Account,4711\n\nref,day,org,eur\nA,2026-04-01,acme,1\n',
+])('the rows above the header of %j may be records', async (content) => {
+  expect(await ingest(content)).toMatchObject({ code: 1, stderr: like(/give --accept labels/) });
+  expect(stored.size).toBe(0);
+});
+
+test('a job that may not count the rows of a table without totals passes with a note', async () => {
+  const stderr = like(/^\S+: note: not checked for restated rows[^\n]*\n$/);
+  expect(await ingest(TWICE, '', { ...TABLE, totals: {} } as typeof TABLE)).toMatchObject({ code: 0, stderr });
 });
 
 test('occurrences stay exact while their table grows', () => {

@@ -2,6 +2,8 @@
 import { type Api, streamRoute } from '../kit/api.ts';
 import { complain } from '../kit/terminal.ts';
 
+const FROM_HEAD = { body: '{"from":"head"}', headers: { 'content-type': 'application/json' } };
+
 export async function hasMarker(relay: Api, stream: string, marker: string): Promise<boolean> {
   const response = await relay.send('GET', routeOf(stream, marker));
   if (response.status !== 200 && response.status !== 404) throw relay.refusal(response);
@@ -13,8 +15,7 @@ export async function hasMarker(relay: Api, stream: string, marker: string): Pro
  * need no `admin`, and the relay's Postgres role may be unable to create the tables of consumers.
  */
 export async function createMarker(relay: Api, stream: string, marker: string): Promise<boolean> {
-  const request = { body: '{"from":"head"}', headers: { 'content-type': 'application/json' } };
-  const response = await relay.send('PUT', routeOf(stream, marker), request);
+  const response = await relay.send('PUT', routeOf(stream, marker), FROM_HEAD);
   if (response.status < 300) return true;
   const refusal = relay.refusal(response);
   if (response.status !== 403 && response.status !== 409) throw refusal;
@@ -23,6 +24,12 @@ export async function createMarker(relay: Api, stream: string, marker: string): 
       `${marker} was not created: ${refusal.message}`,
   );
   return false;
+}
+
+/** Like `createMarker`, but returns false for any refusal, and prints nothing. */
+export async function putMarker(relay: Api, stream: string, marker: string): Promise<boolean> {
+  const response = await relay.send('PUT', routeOf(stream, marker), FROM_HEAD);
+  return response.status < 300;
 }
 
 /** Needs `admin` only if the table has the marker. */

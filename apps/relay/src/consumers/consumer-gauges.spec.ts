@@ -70,6 +70,15 @@ test('among thousands the series are bounded, and parked batches hide no stalled
   expect(cursors.join()).toContain('"stalled"');
 });
 
+test('old markers of imports hide no stalled consumer', async () => {
+  const { clock, add, lines } = watch();
+  for (let nth = 0; nth < 200; nth++) add('restated-rows', { stream: `t${nth}`, lag: 1n });
+  clock.advance(1000);
+  add('stalled', { lag: 1n });
+  clock.advance(1000);
+  expect((await lines()).join()).toContain('"stalled"');
+});
+
 test('while the store fails the values stay, their age rises, and the log says so once', async () => {
   const { clock, world, add, lines } = watch();
   add('crm', { parked: [BATCH] });

@@ -1,4 +1,5 @@
 import { asFault, type Clock, type Logger } from '@tidemark/kernel';
+import { RESTATED_MARKER } from '@tidemark/kernel/texts';
 import { CONSUMER_PAGE_MAX } from '@tidemark/op-store';
 import type { Consumers } from '@tidemark/relay';
 import type { Metrics } from '@tidemark/service-kit';
@@ -141,5 +142,9 @@ function seenAt(consumer: ConsumerStatus, nowMs: number): Seen {
 function worstOf(all: readonly Seen[]): Seen[] {
   const top = (by: (consumer: Seen) => number): Seen[] => all.toSorted((a, b) => by(b) - by(a)).slice(0, SHOWN_MAX);
   const withoutOps = all.filter(({ head }) => head === 0n).slice(0, SHOWN_MAX);
-  return [...new Set([...top(({ stalledMs }) => stalledMs), ...top(({ parked }) => parked.length), ...withoutOps])];
+  // Markers in tables without totals never move and cause no alert, so they must not displace other consumers.
+  const stalled = [false, true].flatMap((isMarker) =>
+    top(({ name, stalledMs }) => ((name === RESTATED_MARKER) === isMarker ? stalledMs : 0)),
+  );
+  return [...new Set([...stalled, ...top(({ parked }) => parked.length), ...withoutOps])];
 }

@@ -34,9 +34,11 @@ class Job {
     if (first.code === 0) return first.stdout;
     this.failures++;
     for (const [, list = ''] of first.stderr.matchAll(
-      /(?:always accept(?: it without a count, as in)?|with --accept) ([\w.,]*\w)/g,
+      /(?:always accept(?: it without a count, as in)?|always give --accept) ([\w.,]*\w)/g,
     ))
       for (const entry of list.split(',')) this.entries.add(entry);
+    const remove = /run: tidemark (consumers remove .*)/.exec(first.stderr)?.[1];
+    if (remove !== undefined) await site.tidemark(...remove.split(' '));
     return site.tidemark(...args, ...accept());
   }
 }

@@ -44,14 +44,17 @@ const OF_IMPORTS: readonly Repair[] = [
   {
     title: 'files that continue a day',
     cause: null,
-    message: RESTATED,
+    message: /--accept overlap.*if no row counts twice, run: tidemark consumers remove/s,
     damage: (site) => importOverlapping(site, [onDay(11, 1000)], [onDay(11, 10_000)]),
     async follow(site) {
-      for (const cents of [10_000, 100_000])
-        expect(await importRows(site, [onDay(11, cents)], '--accept=overlap')).toMatchObject({
-          code: 0,
-          stderr: expect.not.stringContaining('warning'),
-        });
+      expect(await importRows(site, [onDay(11, 100_000)], '--accept=overlap')).toMatchObject({
+        code: 0,
+        stderr: expect.not.stringContaining('warning'),
+      });
+      // The job's next file says nothing about the one that has left the marker.
+      const { stderr } = await site.bill(2);
+      const remove = /run: tidemark (consumers remove .*)/.exec(stderr)![1]!;
+      expect(await site.run(...remove.split(' '))).toMatchObject({ code: 0 });
     },
     usage: [onDay(11, 1000), onDay(11, 10_000), onDay(11, 100_000)],
   },

@@ -35,7 +35,6 @@ const CASES = [
     name: 'dates.csv',
     sample: csvOf('20260401,7,1'),
     content: `Account,4711\nService,Gas\n\n${csvOf('20260401,7,1', '2026-04,7,2', '"Wed, 01 Apr 2026 10:00 GMT",7,4')}`,
-    accept: ' --accept labels',
     option: '--dates ymd',
     billed: ['7,3,7'],
   },
@@ -68,8 +67,8 @@ beforeAll(async () => {
 });
 afterAll(() => site.remove());
 
-test.each(CASES)('$name is billed as $billed', async ({ name, table, accept = '', option, billed }) => {
-  const line = `ingest ${name} --table ${table}${accept}`;
+test.each(CASES)('$name is billed as $billed', async ({ name, table, option, billed }) => {
+  const line = `ingest ${name} --table ${table}`;
   if (option) expect(await site.command(line)).toMatchObject({ code: 1, stderr: like(`give ${option}`) });
   await site.succeed(option ? `${line} ${option}` : line);
   expect(await site.bill(table)).toEqual(billed.map((row) => `2026-04-01/2026-05-01,false,${row}`));

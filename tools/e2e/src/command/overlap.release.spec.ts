@@ -31,9 +31,11 @@ let site: VendorSite;
 beforeAll(async () => {
   await buildServices();
   site = await VendorSite.create();
-  const tables = ['voided', 'timed', 'large', 'resumed', 'completed', 'unchecked'];
+  const tables = ['voided', 'timed', 'large', 'resumed', 'completed', 'unchecked', 'hourly', 'parts'];
   for (const table of [...tables, ...LATER_EXPORTS.map(([name]) => name)]) site.saveTable(table, COSTS);
   site.saveTable('undated', { ...COSTS, totals: { usage: { by: [{ every: 'day' }], sum: ['cost'] } } });
+  for (const table of ['later', 'monthly', 'growing'])
+    site.saveTable(table, { id_field: 'whole-row', require_id: true });
   site.write('first.csv', FIRST);
   site.write('large.csv', LARGE);
   await site.start();
@@ -64,17 +66,40 @@ describe('a plain import', () => {
   test('compares the whole span of an unsorted file, but not with its own earlier batches', async () => {
     await site.succeed('ingest first.csv --table large');
     const { stderr } = await site.command('ingest large.csv --table large');
-    expect(stderr).toMatch(/^large.csv: warning: .* 3 earlier rows that this file lacks.*\nall rows are stored.*\n$/);
+    expect(stderr).toMatch(
+      /^large.csv: warning: .* 3 earlier rows that this file lacks.*\nall rows are stored.*\n.*consumers remove.*\n$/,
+    );
   });
 
   test('stores the files after the one that fails it, and its marker outlasts a later import', async () => {
     site.write('part-1.csv', csvOf('2026-04-02,acme,1', '2026-04-02,acme,5'));
     site.write('part-2.csv', csvOf('2026-04-02,acme,5', '2026-04-02,acme,2'));
-    const imported = await site.command('ingest part-1.csv part-2.csv may.csv --table costs');
+    const imported = await site.command('ingest part-1.csv part-2.csv may.csv --table costs --accept shared');
     expect(imported).toMatchObject({ code: 1, stdout: like(/accepted +4/) });
     await site.succeed('ingest may.csv --table costs');
+    await site.succeed('ingest may.csv --table costs --accept overlap');
     await expect(site.bill('costs')).rejects.toThrow(/^restated-rows /m);
     expect((await site.command('status')).stdout).toContain('may have restated rows');
+  });
+
+  test('passes hourly files without an option, and fails a corrected hour', async () => {
+    const importHour = (hour: number, cost: number) => {
+      site.write('hour.csv', csvOf(`2026-04-05T0${hour}:10:00Z,acme,${cost}`));
+      return site.command('ingest hour.csv --table hourly');
+    };
+    for (const hour of [1, 2, 3]) expect(await importHour(hour, 1)).toMatchObject({ code: 0, stderr: '' });
+    expect(await site.bill('hourly')).toEqual([like(/acme,3,3$/)]);
+    expect(await importHour(3, 2)).toMatchObject({ code: 1, stderr: like(/ 1 earlier row /) });
+  });
+
+  test('refuses the parts of one export, whose equal rows all count once they are joined', async () => {
+    const parts = [3, 5].map((rows) => csvOf(...Array<string>(rows).fill('2026-04-04,acme,1')));
+    for (const [at, part] of parts.entries()) site.write(`sms-${at}.csv`, part);
+    const refused = await site.command('ingest sms-0.csv sms-1.csv --table parts');
+    expect(refused).toMatchObject({ code: 1, stderr: like(/join them, as with cat.*\nnothing was stored/) });
+    site.write('sms.csv', parts.join(''));
+    await site.succeed('ingest sms.csv --table parts');
+    expect(await site.bill('parts')).toEqual([like(/acme,8,8$/)]);
   });
 
   test('does not warn when --dates completes it', async () => {
@@ -119,8 +144,38 @@ describe('a plain import', () => {
   test('fails for a table with rows and without event times, which --replace refuses', async () => {
     const line = 'ingest first.csv --table undated';
     expect(await site.command(line)).toMatchObject({ code: 0, stderr: '' });
-    expect(await site.command(line)).toMatchObject({ code: 1, stderr: like(/not checked for restated rows.*--time/) });
+    expect(await site.command(line)).toMatchObject({ code: 0, stderr: '' });
+    const other = await site.command('ingest may.csv --table undated');
+    expect(other).toMatchObject({ code: 1, stderr: like(/not checked for restated rows.*--time/) });
     const stderr = like(/no total by event time.*\nnothing was erased/);
     expect(await site.command(`${line} --replace --yes`)).toMatchObject({ code: 1, stderr });
   });
+});
+
+test('imports into a table without totals pass, and its first invoice fails unless counts proved them harmless', async () => {
+  site.write('longer.csv', `${FIRST}2026-04-04,acme,5\n`);
+  const files = {
+    later: ['so-far.csv', 'final.csv'],
+    monthly: ['final.csv', 'may.csv'],
+    growing: ['first.csv', 'first.csv', 'longer.csv', 'first.csv'],
+  };
+  for (const [table, names] of Object.entries(files))
+    for (const name of names)
+      expect(await site.command(`ingest ${name} --table ${table}`)).toMatchObject({ code: 0, stderr: '' });
+  expect((await site.command('status')).stdout).not.toMatch(/into 0.(later|monthly)/);
+
+  for (const table of Object.keys(files)) site.saveTable(table, COSTS);
+  await site.succeed('ingest longer.csv --table growing --wait');
+  expect(await site.bill('growing')).toEqual([like(/acme,5,15$/)]);
+  expect((await site.command('status')).stdout).toContain('into 0.later may have restated rows');
+  const metrics = await fetch(`${site.urls.fold}/metrics`);
+  expect(await metrics.text()).toMatch(/^tidemark_fold_totals{stream="0.later".*} 1$/m);
+
+  await expect(site.bill('later')).rejects.toThrow(/^restated-rows /m);
+  await site.succeed('ingest final.csv --table later --replace --yes');
+  expect(await site.bill('later')).toEqual([like(/acme,4,40$/)]);
+
+  await expect(site.bill('monthly')).rejects.toThrow('run: tidemark consumers remove 0.monthly restated-rows');
+  await site.succeed('consumers remove 0.monthly restated-rows');
+  expect(await site.bill('monthly')).toEqual([like(/acme,4,40$/)]);
 });

@@ -237,7 +237,7 @@ async function retryLater(model: Model, site: Deployment, pick: Pick): Promise<v
   assert.ok(await bill(model, site), 'a retry with a later time was not reported');
 }
 
-/** The file continues the day of a posted record, which looks like a restated export until the job accepts that. */
+/** The file continues the day of a posted record, which looks like a restated export until its marker is removed. */
 async function importOverlapping(model: Model, site: Deployment, pick: Pick): Promise<void> {
   const record = addRecord(model.ledger, { customer: pick(customersOf(model.ledger)) });
   await send(model, site, [record]);
@@ -252,6 +252,7 @@ async function importOverlapping(model: Model, site: Deployment, pick: Pick): Pr
     ],
   );
   await site.tidemark(...command, '--accept=overlap');
+  await site.tidemark('consumers', 'remove', '0.meter', 'restated-rows');
 }
 
 /** Only a whole period without events is noticed, after one with events, in a folder for all customers. */

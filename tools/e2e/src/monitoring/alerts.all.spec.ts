@@ -132,6 +132,18 @@ const TIMES: readonly { alert: string; series: Record<string, string>; quiet: nu
     firing: 11,
   },
   { alert: 'TidemarkConsumerStalled', series: { tidemark_consumer_stalled_seconds: '1+60x20' }, quiet: 14, firing: 15 },
+  // The marker of an import alerts once its table has totals, also in a partition.
+  ...['0.t', '0.t~1of2'].map((stream) => ({
+    alert: 'TidemarkConsumerStalled',
+    series: {
+      [`tidemark_consumer_stalled_seconds{stream="${stream}",consumer="restated-rows"}`]: '9000+60x50',
+      [`tidemark_consumer_lag_ops{stream="${stream}",consumer="restated-rows"}`]: '5x50',
+      'tidemark_fold_totals{stream="0.other"}': '1x50',
+      'tidemark_fold_totals{stream="0.t"}': '_x30 1x20',
+    },
+    quiet: 29,
+    firing: 36,
+  })),
   // An op that arrives after a quiet day, and is handled at once, does not alert.
   {
     alert: 'TidemarkConsumerStalled',
