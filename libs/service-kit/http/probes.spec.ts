@@ -88,6 +88,26 @@ describe('health', () => {
     ]);
   });
 
+  test.each([
+    ['is slow', () => new Promise<never>(() => {})],
+    ['fails', () => Promise.reject(AWAY)],
+  ])('FLD-12: a hold that %s holds also in the grace period, unless it has ended before', async (_, unknown) => {
+    const time = new ManualTime();
+    const hold = jest.fn<Promise<null>, []>(unknown);
+    const checks = { store: () => Promise.reject(AWAY) };
+    const options = { checks, clock: time, sleeper: time, log: { warn() {} }, report() {}, warnings: () => [] };
+    const readiness = new Readiness({ ...options, graceMs: 60_000, hold });
+    const probe = async () => {
+      const response = readiness.answer();
+      await new Promise(setImmediate);
+      time.advance(2000);
+      return response;
+    };
+    expect(await probe()).toMatchObject({ status: 503, body: expect.stringContaining('"start":"it is not known') });
+    hold.mockResolvedValueOnce(null);
+    expect([(await probe()).status, (await probe()).status]).toEqual([200, 200]);
+  });
+
   test('warnings do not change the status', async () => {
     const ready = await startReadiness({ store: async () => {} }).readiness.answer();
     expect(ready).toEqual({ status: 200, body: '{"status":"ok","checks":{"store":"ok"}}' });
