@@ -579,6 +579,7 @@ spec:
     rollingUpdate:
       maxSurge: 1
       maxUnavailable: 0
+  progressDeadlineSeconds: 604800
   selector:
     matchLabels:
       app.kubernetes.io/name: tidemark
