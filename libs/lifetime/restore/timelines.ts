@@ -91,10 +91,10 @@ export class Timelines {
 
   async erasure(stream: string): Promise<Pick<StreamLifetime, 'erasedThrough'>> {
     const { database, lifetime } = this.#options;
-    const state = await lifetime.stream(stream);
-    if (lifetime.kind === 'two_phase' || (await lifetime.log()) !== null) return state;
+    if ((await lifetime.log()) !== null) return lifetime.stream(stream);
     // Without retention and archive, only the database knows of an erasure.
-    return { ...state, erasedThrough: await database.floor(stream) };
+    const [end] = await database.ends([stream]);
+    return end!;
   }
 
   /**
