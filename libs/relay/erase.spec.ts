@@ -1,6 +1,6 @@
 import { Fault } from '@tidemark/kernel';
 import { Layouts } from '@tidemark/op-store';
-import { MemoryOpStore, someOps, writeLayout } from '@tidemark/op-store/testing';
+import { anOp, MemoryOpStore, someOps, writeLayout } from '@tidemark/op-store/testing';
 import { layoutName, partitionNames } from '@tidemark/wire';
 import { type EraseOptions, eraseStream } from './erase.ts';
 
@@ -104,4 +104,84 @@ test.each([
   const { options, steps } = await openTable();
   await expect(eraseStream(options, TABLE, {}, order)).rejects.toMatchObject({ code, outcome: 'not-done' });
   expect(steps).toEqual([]);
+});
+
+describe('the rejects of a table', () => {
+  const REJECTS = '0.calls_rejected';
+  const REJECT = JSON.stringify({ id: 'a'.repeat(64), error: 'no id', text: '{}', bytes: 2 });
+  const RECORD = '{"event_id":"loan-1"}';
+  let serial = 0;
+  const append = ({ opStore }: EraseOptions, stream: string, ...values: string[]) =>
+    opStore.append(
+      stream,
+      values.map((value) => anOp({ opId: `value-${++serial}`, value })),
+    );
+
+  test('ERA-1: are erased before it, and ingest forgets their ids', async () => {
+    const { options, steps } = await openTable();
+    await append(options, REJECTS, REJECT, REJECT);
+    const response = await eraseStream(options, TABLE, {});
+    expect(response).toMatchObject({ erased: 3n, also_erased: [{ stream: REJECTS, erased: 2n }] });
+    expect(steps).toEqual([
+      `erase ${REJECTS}`,
+      'announce 0/calls_rejected',
+      `drop the parked batches of ${REJECTS}`,
+      ...STEPS,
+    ]);
+  });
+
+  test('ERA-1: are erased if the table has never had an op', async () => {
+    const { options } = await openTable();
+    await append(options, '0.empty_rejected', REJECT);
+    await eraseStream(options, '0.empty', {}, { heads: [0n] });
+    expect(await options.opStore.floor('0.empty_rejected')).toBe(1n);
+  });
+
+  test.each([
+    ['has only its own records', [RECORD], 0],
+    ['was added after a reject', [REJECT, RECORD], 0],
+    ['was removed before a reject', [RECORD, REJECT], 0],
+    ['is split', [REJECT], 2],
+  ])('ERA-1: are not taken for a real table of their name that %s', async (_, values, partitions) => {
+    const { options, steps } = await openTable();
+    await append(options, REJECTS, ...values);
+    if (partitions > 0) await writeLayout(options.opStore, REJECTS, partitions);
+    expect(await eraseStream(options, TABLE, {})).not.toHaveProperty('also_erased');
+    expect(steps).toEqual(STEPS);
+  });
+
+  test.each([
+    ['stay if the request is late, and the table has later ops', [1n, 1n, 1n], 0n],
+    ['stay if the request only probes with heads of 0', [0n, 0n, 0n], 0n],
+    ['go if the request erases any partition', [1n, 1n, 2n], 1n],
+  ])('ERA-2: %s', async (_, heads, floor) => {
+    const { options } = await openTable();
+    await eraseStream(options, TABLE, {});
+    await append(options, STREAMS[2]!, RECORD);
+    await append(options, REJECTS, REJECT);
+    await eraseStream(options, TABLE, {}, { heads });
+    expect(await options.opStore.floor(REJECTS)).toBe(floor);
+  });
+
+  test.each(['announce 0/calls_rejected', `erase ${TABLE}`])(
+    'ERA-2: an erasure that cannot %s is partly done, and its retry takes every step',
+    async (step) => {
+      const { options } = await openTable(step);
+      await append(options, REJECTS, REJECT);
+      const order = { heads: [1n, 1n, 1n] };
+      await expect(eraseStream(options, TABLE, {}, order)).rejects.toMatchObject({ outcome: 'partly' });
+      const announceErasure = jest.fn(async () => {});
+      options.opStore.erase = MemoryOpStore.prototype.erase;
+      expect(await eraseStream({ ...options, announceErasure }, TABLE, {}, order)).toMatchObject({ erased: 3n });
+      expect(announceErasure).toHaveBeenCalledWith({ tenant: '0', table: 'calls_rejected' });
+    },
+  );
+
+  test('ERA-2: nothing is erased if they cannot be read', async () => {
+    const { options, steps } = await openTable();
+    await append(options, REJECTS, REJECT);
+    jest.spyOn(options.opStore, 'read').mockRejectedValue(new Fault('unavailable', 'no connection'));
+    await expect(eraseStream(options, TABLE, {})).rejects.toMatchObject({ outcome: 'not-done' });
+    expect(steps).toEqual([]);
+  });
 });

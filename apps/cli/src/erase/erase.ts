@@ -34,7 +34,7 @@ export const erase: Command = {
     'table NAME': 'instead of the argument: a table',
     'stream ID': 'instead of the argument: a stream',
     yes: 'skip confirmation; required without a terminal',
-    'no-ingest': 'for deployments without ingest: skip queues, dead letters and rejects',
+    'no-ingest': 'for deployments without ingest: skip queues and dead letters',
     'no-fold': 'for deployments without fold-worker: skip documents',
     'documents-only': 'finish an earlier erasure in documents and totals; later events stay',
     ...TENANT_OPTION,
@@ -164,11 +164,12 @@ function describe(holders: Holders, { stream, ops, deadLetters, machines, kinds,
 async function eraseAll({ json }: Call, holders: Holders, found: Found, report: Progress): Promise<string[]> {
   const steps: { readonly stream: string; readonly part: ErasurePart }[] = [];
   const oldBytes = new Set<string>();
+  const erasedEarlier = new Map<string, bigint>();
   const onOldBytes = (reason: string) => oldBytes.add(`erased, but a file still has the old bytes: ${reason}`);
   for (const { stream, isKnown } of found) {
     // The first rejects may have arrived during the confirmation.
     if (isKnown || (await fetchStreamContents(holders, stream).catch(adding('nothing was erased'))).isKnown)
-      steps.push(...partsOf(holders, stream, onOldBytes).map((part) => ({ stream, part })));
+      steps.push(...partsOf(holders, stream, onOldBytes, erasedEarlier).map((part) => ({ stream, part })));
   }
   for (const [at, { stream, part }] of steps.entries()) {
     const left = steps.slice(at).map((step) => `not finished: ${step.part.name} of ${step.stream}`);
@@ -179,7 +180,7 @@ async function eraseAll({ json }: Call, holders: Holders, found: Found, report: 
     else say(`${stream}: erased ${part.name}${count === undefined ? '' : ` (${count})`}`);
   }
   if (holders.fold === null) complain('documents were not checked, because of --no-fold');
-  if (!holders.hasIngest) complain('queued events, dead letters and rejects were not checked, because of --no-ingest');
+  if (!holders.hasIngest) complain('queued events and dead letters were not checked, because of --no-ingest');
   if (!json && parseStreamName(found[0].stream) !== null)
     complain('exported files keep their events until the next tidemark export');
   return [...oldBytes];

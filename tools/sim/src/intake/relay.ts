@@ -82,9 +82,11 @@ export class SimRelay {
       }
       return outcomes;
     };
+    const readHead = this.toLog.remote('reads a head', odds, log.head);
     return overriding(log, {
       append,
-      head: this.toLog.remote('reads a head', odds, log.head),
+      // These tables keep no rejects, so looking for them is no step of a run.
+      head: (stream: string) => (stream.endsWith('_rejected') ? log.head(stream) : readHead(stream)),
       floor: this.toLog.remote('reads a floor', odds, log.floor),
       readAhead: this.toLog.remote('reads ops', odds, log.readAhead),
       erase: this.toLog.remote('deletes ops', 6 * odds, log.erase),
