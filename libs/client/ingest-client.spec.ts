@@ -52,6 +52,17 @@ test('ING-1: records are sent as NDJSON, and each gets its outcome', async () =>
   expect(service.seen[0]?.body).toBe('{  "a": 1 }\nnull\n{"b":2}\n');
 });
 
+test('ING-15: another event under a used id is refused with the ways out, and is not sent again', async () => {
+  const different = { duplicate: true, content: 'different' };
+  const { ingest, service } = ingestOf((_, nth) =>
+    httpResponse(200, JSON.stringify(nth === 1 ? different : { results: [{ index: 1, ...different }] })),
+  );
+  const reason = expect.stringMatching(/tidemark table repeats.*"keep_rejects": false/);
+  await expect(ingest.postOne('{}')).rejects.toMatchObject({ message: reason, status: 409, transient: false });
+  expect(await ingest.post(['{}'])).toEqual({ outcomes: [{ kind: 'refused', reason }], error: null });
+  expect(service.seen).toHaveLength(2);
+});
+
 test('a request has at most 10,000 records and 16 MiB', async () => {
   const { ingest, service } = ingestOf(remembering());
   const many = Array.from({ length: 10_001 }, (_, i) => `{"event_id":${i}}`);

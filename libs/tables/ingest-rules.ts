@@ -40,8 +40,9 @@ export interface InsertGrant {
 }
 
 /**
- * Whether a table keeps every record that gets a 200 and is not stored (ING-15), or why not. `name_taken`: the tenant
- * has a table with the name of its rejects. A sender's route keeps the records that it refuses in every state.
+ * Whether a table keeps every record that gets a 200 and is not stored (ING-15), or why not. `no_totals`: it keeps
+ * only those under a used id. `name_taken`: the tenant has a table with the name of its rejects. A sender's route keeps
+ * the records that it refuses in every state.
  */
 export type RejectsState = 'kept' | 'no_totals' | 'off' | 'name_taken';
 

@@ -445,7 +445,7 @@ const OF_UNSTORED: readonly Repair[] = [
     title: 'a reused id',
     cause: 'rejects',
     message: /if their table keeps rejects, only recover those[^]*print --new-ids --skip-retries/,
-    manual: ['operating/alerts.md', 'as one with totals does, only recover those'],
+    manual: ['operating/alerts.md', 'as by default, only recover those'],
     async damage(site) {
       await site.send(REUSED);
       const { stdout, stderr } = await site.run('doctor');

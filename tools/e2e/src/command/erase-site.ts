@@ -1,3 +1,4 @@
+import { connectIngest, connectRelay } from '@tidemark/libs-client';
 import { Fixture } from '../testing/fixture.ts';
 import { ask, post } from '../testing/http.ts';
 import { BUILT_TIDEMARK, type Ended, Launcher, TIDEMARK } from '../testing/launcher.ts';
@@ -8,7 +9,7 @@ const PER_CUSTOMER = { per_customer: { by: ['customer'], sum: ['minutes'] } };
 const WRONG = 'ride_no,customer,minutes\nr1,Ana,10\nr2,Bo,2000\nr3,Bo,15\nr4,Cy,7\n';
 const RIGHT = 'ride_no,customer,minutes\nr1,Ana,10\nr2,Bo,20\nr3,Bo,15\n';
 
-/** Running services with the tables `rides` and `stock`, and the command. */
+/** Running services with the tables `rides`, `stock`, `payments`, `loans` and `loans_rejected`, and the command. */
 export class EraseSite extends Fixture {
   #launcher: Launcher | null = null;
 
@@ -17,6 +18,7 @@ export class EraseSite extends Fixture {
     await site.useFixedPorts({ ...settings, TIDEMARK_TABLES_DIR: site.path('tables') });
     site.saveTable('rides', { ...RIDES, totals: PER_CUSTOMER });
     site.saveTable('stock', { entity: 'ware' });
+    for (const table of ['payments', 'loans', 'loans_rejected']) site.saveTable(table, {});
     site.#launcher = new Launcher(site, ['start', '--json'], { ...TIDEMARK, cwd: site.folder });
     await site.#launcher.says(/.*\n/);
     return site;
@@ -89,4 +91,36 @@ export async function correctsAnImport(at: EraseSite, stored: () => Promise<stri
   await at.load(RIGHT);
   expect(await at.ids('0.rides', 'rides')).toEqual(['r1', 'r2', 'r3']);
   expect(await at.minutes()).toEqual({ Ana: 10, Bo: 35 });
+}
+
+/** Tables without totals get two events with one id, and are erased with the client. */
+export async function erasesRejectsWithTable(at: EraseSite): Promise<void> {
+  const relay = connectRelay({ url: at.urls.relay });
+  const post = (table: string, cents: number) =>
+    connectIngest({ url: at.urls.ingest, table }).postOne(`{"event_id":"paid","cents":${cents}}`);
+  const reuseId = async (table: string): Promise<void> => {
+    expect([await post(table, 100), await post(table, 100)]).toMatchObject([{ kind: 'stored' }, { kind: 'duplicate' }]);
+    await expect(post(table, 900)).rejects.toThrow('tidemark table repeats');
+    await ask(`${at.urls.relay}/v1/intake?wait=55`);
+  };
+  const valuesOf = async (stream: string): Promise<unknown[]> => {
+    const { floor } = await ask<{ floor: number }>(`${at.urls.relay}/v1/streams/${stream}/head`);
+    return (await relay.pull(stream, BigInt(floor))).ops.map(({ value }) => JSON.parse(value!));
+  };
+  // The second round shows that ingest has also forgotten the id of the reject.
+  for (let round = 0; round < 2; round++) {
+    await reuseId('payments');
+    expect(await valuesOf('0.payments_rejected')).toMatchObject([{ text: '{"event_id":"paid","cents":900}' }]);
+    expect(await relay.erase('0.payments')).toMatchObject({ erased: 1n });
+    expect(await valuesOf('0.payments_rejected')).toEqual([]);
+  }
+  await post('loans_rejected', 7);
+  await reuseId('loans');
+  await relay.erase('0.loans');
+  expect(await at.tidemark('erase loans --yes')).toMatchObject({ code: 0, stderr: expect.stringContaining('stays') });
+  expect(await valuesOf('0.loans_rejected')).toEqual([{ event_id: 'paid', cents: 7 }]);
+  // The name of the rejects of this stream is too long for Postgres.
+  expect(await relay.erase(`0.${'n'.repeat(645)}`)).toMatchObject({ erased: 0n });
+  for (const table of ['payments', 'loans_rejected'])
+    expect(await at.tidemark(`erase ${table} --yes`)).toMatchObject({ code: 0 });
 }

@@ -9,7 +9,7 @@ import { connectEmbeddedBroker } from '@tidemark/broker/embedded';
 import { connectFold, connectIngest, connectRelay, writer } from '@tidemark/libs-client/plain';
 import Database from 'better-sqlite3';
 import { ask } from '../testing/http.ts';
-import { correctsAnImport, EraseSite } from './erase-site.ts';
+import { correctsAnImport, erasesRejectsWithTable, EraseSite } from './erase-site.ts';
 
 jest.setTimeout(180_000);
 
@@ -70,6 +70,10 @@ test('ERA-1: queued events, dead letters and rejects of the table go too, and th
   expect(await ask(`${at.urls.relay}/v1/dead-letters/0`)).toMatchObject({
     dead_letters: [{ table: 'stock' }],
   });
+});
+
+test("ING-15, ERA-1: the client's erase takes the rejects along, but not a real table of their name", async () => {
+  await erasesRejectsWithTable(at);
 });
 
 /** The files of the data folder that have these bytes, named without `-wal`. */

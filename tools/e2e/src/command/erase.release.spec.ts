@@ -6,7 +6,7 @@ import pg from 'pg';
 import { dynamodbFoldEnv } from '../testing/fold-tables.ts';
 import { Launcher, newSite, TIDEMARK } from '../testing/launcher.ts';
 import { ServiceProcess } from '../testing/service-process.ts';
-import { correctsAnImport, EraseSite } from './erase-site.ts';
+import { correctsAnImport, erasesRejectsWithTable, EraseSite } from './erase-site.ts';
 
 const MS_MAX = 180_000;
 jest.setTimeout(MS_MAX);
@@ -17,6 +17,7 @@ async function withTwoWorkers(settings: Record<string, string>, stored: () => Pr
   try {
     await second.listening();
     await correctsAnImport(at, stored);
+    await erasesRejectsWithTable(at);
   } finally {
     await Promise.all([second.destroy(), at.remove()]);
   }

@@ -18,6 +18,7 @@ import { checkInvoices } from './invoices.ts';
 import { settle, writeMeter } from './meter.ts';
 import { type Model, STORES, newModel } from './model.ts';
 import { PROJECTION_ACTIONS, checkProjections, finishProjections, writeModule } from './projections.ts';
+import { addPayments, checkReusedId } from './reused-id.ts';
 import type { Servers } from '../testing/servers.ts';
 
 /** The actions that a sequence draws from, and what happens before, between and after them. */
@@ -36,11 +37,13 @@ export const GENERAL: Suite = {
   actions: ACTIONS,
   picksMax: 5,
   stepsPartMin: 0,
+  prepare: addPayments,
   settle: check,
   async finish(model, site) {
     await check(model, site);
     await checkInvoices(model, site);
     await checkHealth(model, site);
+    await checkReusedId(model, site);
   },
 };
 

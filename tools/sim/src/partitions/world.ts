@@ -78,7 +78,8 @@ export class PartitionWorld {
     const ingest = new IngestService({
       deduplicator: new MemoryDeduplicator((this.#ids ??= new MemoryDedupeStore({ clock: time, random: time.random }))),
       broker: overriding(broker, { publish }),
-      tables: fixedTables({ 0: [{ ...openTable('calls'), partitions }] }),
+      // The repeats of an id differ on purpose.
+      tables: fixedTables({ 0: [{ ...openTable('calls'), partitions, rejects: 'off' }] }),
       clock: time,
       sleeper: time,
       leaseMs: 5000,
