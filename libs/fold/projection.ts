@@ -2,6 +2,7 @@
 // tests.
 export type { Op } from '@tidemark/wire';
 export { project } from './projections/driver.ts';
+export type { Amount, LongNumber } from './projections/exact-json.ts';
 export type {
   Change,
   DomainProjection,

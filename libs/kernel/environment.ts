@@ -8,6 +8,8 @@ export interface Clock {
   now(): number;
   /** Milliseconds since an arbitrary start; never goes back. Use it for leases and deadlines inside one process. */
   monotonic(): number;
+  /** Milliseconds of CPU time that this thread has used. Only a real clock has it. */
+  threadCpu?(): number;
 }
 
 export interface Sleeper {

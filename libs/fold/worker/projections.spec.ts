@@ -239,7 +239,7 @@ describe('PRJ-3: a key whose fold has failed', () => {
     expect([await read('account', 'c'), await read('account', 'd')]).toEqual([refused(cause), '12']);
     await expect(readDocumentPart(rig.views, STREAM, 'account', 'c', null, worker.totals)).rejects.toThrow('"e4"');
     expect(await read('(failed) account', 'c')).toMatchObject({ event: 'e4', state: '1' });
-    expect(await read('length', '1')).toEqual(refused('any key .* account has failed'));
+    expect(await read('length', '1')).toEqual(refused('any key .* the key "c" of account has failed'));
     expect(await rig.views.document(STREAM, 'account', 'c')).toBeNull();
     expect(worker.status().failed.map(({ kind }) => kind)).toEqual(['account', 'length']);
     expect(JSON.stringify(rig.logged)).toMatch(/^(?!.*no such entry).*a projection failed/);

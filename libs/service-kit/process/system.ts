@@ -5,6 +5,10 @@ import type { Clock, Random, Sleeper } from '@tidemark/kernel';
 export const systemClock: Clock = {
   now: () => Date.now(),
   monotonic: () => performance.now(),
+  threadCpu() {
+    const { user, system } = process.threadCpuUsage();
+    return (user + system) / 1000;
+  },
 };
 
 /** Random bytes are read in blocks, because a call for the few bytes of each trace id would slow a small push. */
