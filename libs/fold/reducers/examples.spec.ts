@@ -131,3 +131,29 @@ describe('docs/examples/events.json', () => {
     );
   });
 });
+
+describe('docs/examples/orders.mts', () => {
+  const order = { status: 'open', customer: 'ada', items: { tea: 2, cup: 1 } };
+  const moves = {
+    kind: 'order',
+    table: 'order_events',
+    revision: 1,
+    key: () => 'o-1',
+    fold: (state: object | null, { data }: { data: object }) => ({ ...state, ...data }),
+  };
+
+  test('the index has one entry for an order whose customer changes', async () => {
+    const [, , index] = await projectionsOf('orders.mts');
+    const entries = (...events: object[]) => project([moves, index], events)['open_order'];
+    expect(entries(order, { customer: 'bo' })).toEqual({ 'bo/o-1': { status: 'open' } });
+    expect(entries(order, { customer: 'bo' }, { status: 'cancelled' })).toEqual({});
+  });
+
+  test('the stock names only the items that have changed', async () => {
+    const [, stock] = await projectionsOf('orders.mts');
+    const keysAfter = (change: object) => stock.key({ data: { before: order, after: { ...order, ...change } } });
+    expect(keysAfter({ status: 'paid' })).toEqual([]);
+    expect(keysAfter({ items: { tea: 2, pot: 1 } })).toEqual(['cup', 'pot']);
+    expect(keysAfter({ status: 'cancelled' })).toEqual(['tea', 'cup']);
+  });
+});
