@@ -1,29 +1,40 @@
+import { user } from './session.js';
+
 const form = document.querySelector('#add');
 const list = document.querySelector('#items');
 const status = document.querySelector('#status');
 const template = document.querySelector('#item');
 const rows = new Map();
-/** The titles that are typed but not saved, by id. Every other field shows what the list holds. */
+/** What is typed but not saved, by id: its `text`, and the title `before` it. Other fields show what the list holds. */
 const drafts = new Map();
 let view;
 let editProblem = null;
-let removedAtMs = -Infinity;
+
+document.querySelector('#user').textContent = `of ${user}`;
+try {
+  localStorage.key(0);
+} catch {
+  status.textContent = 'This page needs storage: allow it to keep data in your browser, and reload';
+}
 
 /** Shows the items by id. Calls `set(id, field, value)` and `remove(id)` for what the user changes. */
 export function show(items, { unsaved, problem }, actions) {
   view = { items, unsaved, problem, ...actions };
+  for (const control of form.elements) control.disabled = false;
   draw();
 }
 
 form.oninput = draw;
 form.onsubmit = (event) => {
   event.preventDefault();
+  // The order of the ids is the order of the list.
+  const id = `${Date.now()}-${Math.random().toString(36).slice(2)}`;
   edit(() => {
     const title = form.title.value.trim();
-    // The order of the ids is the order of the list.
-    if (title !== '') view.set(`${Date.now()}-${Math.random().toString(36).slice(2)}`, 'title', title);
+    if (title !== '') view.set(id, 'title', title);
     form.reset();
   });
+  rows.get(id)?.scrollIntoView({ block: 'nearest' });
 };
 // A field gets no `blur` when the page is closed or reloaded.
 document.addEventListener('visibilitychange', () => [...drafts.keys()].forEach(leaveTitle));
@@ -38,10 +49,9 @@ function draw() {
   ids.forEach((id, place) => {
     const row = rows.get(id) ?? newRow(id);
     if (list.children[place] !== row) list.insertBefore(row, list.children[place] ?? null);
-    fill(row, drafts.get(id) ?? view.items.get(id).title, view.items.get(id)?.done === true);
+    fill(row, view.items.get(id), drafts.get(id));
   });
-  const deleted = ids.length > view.items.size ? 'This item was deleted elsewhere: Enter brings it back' : null;
-  status.textContent = editProblem ?? deleted ?? view.problem ?? describeProgress();
+  status.textContent = editProblem ?? view.problem ?? describeProgress();
 }
 
 function describeProgress() {
@@ -60,24 +70,34 @@ function edit(change) {
   draw();
 }
 
+function typeTitle(id, text) {
+  const saved = view.items.get(id)?.title;
+  if (text === saved) drafts.delete(id);
+  else drafts.set(id, { text, before: drafts.get(id)?.before ?? saved });
+}
+
 function saveTitle(id) {
+  if (!drafts.has(id)) return;
   edit(() => {
-    const title = drafts.get(id)?.trim();
-    if (title && title !== view.items.get(id)?.title) view.set(id, 'title', title);
+    const { text, before } = drafts.get(id);
+    const title = text.trim();
+    // To write an unchanged title would undo what another device has made of it meanwhile.
+    const isEdit = title !== before.trim() || !view.items.has(id);
+    if (title !== '' && isEdit) view.set(id, 'title', title);
     drafts.delete(id);
   });
 }
 
 /** A title would bring a deleted item back, so only Enter saves that one. */
 function leaveTitle(id) {
-  if (drafts.has(id) && view.items.has(id)) saveTitle(id);
+  if (view.items.has(id)) saveTitle(id);
 }
 
 function newRow(id) {
   const row = template.content.firstElementChild.cloneNode(true);
   const [done, title, cross] = row.querySelectorAll('input, textarea, button');
   done.onchange = () => edit(() => view.set(id, 'done', done.checked));
-  title.oninput = () => edit(() => drafts.set(id, title.value));
+  title.oninput = () => edit(() => typeTitle(id, title.value));
   title.onblur = () => leaveTitle(id);
   title.onkeydown = (event) => {
     if (event.isComposing) return;
@@ -86,10 +106,14 @@ function newRow(id) {
     event.preventDefault();
     saveTitle(id);
   };
-  cross.onclick = ({ detail, timeStamp }) => {
-    // The second half of a double click lands on the row that has moved up. A key has the detail 0.
-    if (detail > 0 && timeStamp - removedAtMs < 500) return;
-    removedAtMs = timeStamp;
+  // Leaving a title can change its height, and move a control away from the pointer. So the focus moves on release.
+  for (const control of [done, cross]) {
+    control.onmousedown = (event) => event.preventDefault();
+    control.onmouseup = () => control.focus();
+  }
+  cross.onclick = ({ detail }) => {
+    // The second half of a double click lands on the row that has moved up.
+    if (detail > 1) return;
     drafts.delete(id);
     edit(() => view.remove(id));
   };
@@ -97,9 +121,13 @@ function newRow(id) {
   return row;
 }
 
-function fill(row, text, isDone) {
-  const [done, title, cross] = row.querySelectorAll('input, textarea, button');
-  done.checked = isDone;
+/** A row without an item has only the draft of a deleted one. */
+function fill(row, item, draft) {
+  const [done, title, cross, deletion] = row.querySelectorAll('input, textarea, button, small');
+  const text = draft?.text ?? item.title;
+  deletion.hidden = item !== undefined;
+  done.disabled = item === undefined;
+  done.checked = item?.done === true;
   done.ariaLabel = text;
   cross.ariaLabel = `Delete ${text}`;
   if (title.value !== text) title.value = text;

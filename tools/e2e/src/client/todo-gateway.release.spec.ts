@@ -194,6 +194,39 @@ gatewayTest('a page reads and writes on when its token has expired', async (brow
   expect((await (await clientsOf('eva')).relay.pull('u-eva')).ops.map(valueOf)).toEqual(['Tea', 'Milk', 'Honey']);
 });
 
+const CACHE_FIRST = `
+  oninstall = () => skipWaiting();
+  onactivate = (event) => event.waitUntil(clients.claim());
+  onfetch = (event) => {
+    if (event.request.method === 'GET') event.respondWith(fromCacheFirst(event.request));
+  };
+  async function fromCacheFirst(request) {
+    const cache = await caches.open('all');
+    const cached = await cache.match(request);
+    if (cached) return cached;
+    const response = await fetch(request);
+    if (response.ok) await cache.put(request, response.clone());
+    return response;
+  }`;
+
+gatewayTest('a token is renewed under a service worker that caches every GET', async (browser) => {
+  application.write('dist/worker.js', CACHE_FIRST);
+  const page = await leaveInBrowser(await browser.newContext(), {});
+  await page.evaluate(`navigator.serviceWorker.register('/worker.js').then(() => navigator.serviceWorker.ready)`);
+  validSecs.set('ida', BRIEF_SECS);
+  await page.goto(`${origin}/?user=ida`);
+  await write(page, 'Tea');
+  await isSaved(page);
+  expect(await page.evaluate('navigator.serviceWorker.controller !== null')).toBe(true);
+  await outliveTokens('ida', 300);
+  await write(page, 'Honey');
+  await isSaved(page);
+  await page.reload();
+  await add('ida', 'Milk');
+  await page.waitForSelector(box('Milk'));
+  expect(await titlesInLog('ida')).toEqual(['Tea', 'Honey', 'Milk']);
+});
+
 gatewayTest('a page says that its user is signed out, and catches up after the next sign-in', async (browser) => {
   await add('jon', 'Tea');
   validSecs.set('jon', BRIEF_SECS);

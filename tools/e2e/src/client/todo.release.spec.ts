@@ -174,6 +174,91 @@ describe('with the cursor left in a title', () => {
     await showsTitles(there, ['Green tea', 'Oil']);
   });
 
+  pairTest('typing that was taken back does not undo the title of another device', async (here, there) => {
+    await here.fill(TITLE, 'Teas');
+    await here.fill(TITLE, 'Tea');
+    await rename(there, 'Black tea');
+    await showsTitles(here, ['Black tea']);
+
+    await here.fill(TITLE, 'Black teas');
+    await rename(there, 'White tea');
+    await write(there, 'Oil');
+    await showsTitles(here, ['Black teas', 'Oil']);
+    await here.fill(TITLE, 'Black tea ');
+    await here.reload();
+    await write(here, 'Rye');
+    for (const page of [here, there]) await showsTitles(page, ['White tea', 'Oil', 'Rye']);
+  });
+
+  pairTest('the row of a deleted item says so, takes no tick, and hides no status', async (here, there) => {
+    await here.fill(TITLE, 'Green tea');
+    await there.click(box('Delete Tea'));
+    await here.waitForSelector('li:has-text("deleted elsewhere") small');
+    await here.click(box('Green tea'), { force: true });
+    await here.route('**/relay/**', () => new Promise(() => {}));
+    await write(here, 'Oil');
+    await here.waitForSelector('text=Waiting for the network: 1');
+    await here.screenshot({ path: path.join(root, 'dist/screenshots/todo-deleted.png') });
+  });
+
+  pairTest('a click counts right after a deletion, and below a title that shrinks', async (here, there) => {
+    for (const title of ['Oil', 'Rye', 'Salt', 'Yeast']) await write(here, title);
+    await here.click(box('Delete Yeast'));
+    await here.click(box('Delete Rye'));
+    await here.fill(TITLE, 'Green tea\n\n\n');
+    await here.click(box('Delete Oil'));
+    await here.fill(TITLE, 'Mint\n\n\n');
+    await here.click(box('Salt'));
+    await showsTitles(there, ['Mint', 'Salt']);
+    await there.waitForSelector(`${box('Salt')}:checked`);
+  });
+
+  pairTest('a new item of a long list is in view with the form, in its own direction', async (here) => {
+    for (let nth = 0; nth < 15; nth++) await write(here, `Item ${nth}`);
+    await here.keyboard.type('שמן זית\n');
+    const layout = `[...document.querySelectorAll('#add, li:last-child textarea')].map((element) => {
+      const { top, bottom } = element.getBoundingClientRect();
+      return [top >= 0 && bottom <= innerHeight, getComputedStyle(element).direction];
+    })`;
+    expect(await here.evaluate(layout)).toEqual([
+      [true, 'ltr'],
+      [true, 'rtl'],
+    ]);
+    await here.screenshot({ path: path.join(root, 'dist/screenshots/todo-long.png') });
+  });
+
+  pairTest('the form takes no input until the script runs, and the page names its user', async (here) => {
+    const script = Promise.withResolvers<void>();
+    await here.route(/main\.js/, (request) => script.promise.then(() => request.continue()));
+    const address = here.url();
+    await here.goto(address, { waitUntil: 'commit' });
+    await here.click('#add input', { force: true });
+    await here.keyboard.type('Oil\n');
+    await here.click('#add button', { force: true });
+    expect([here.url(), await here.inputValue('#add input')]).toEqual([address, '']);
+    script.resolve();
+    await write(here, 'Rye');
+    await showsTitles(here, ['Tea', 'Rye']);
+    expect(await here.textContent('h1')).toBe(`Groceries of typist${users}`);
+  });
+
+  const WITHOUT_STORAGE = 'a page that may not use the storage says so, and takes no input';
+  test(
+    WITHOUT_STORAGE,
+    () =>
+      withBrowser(WITHOUT_STORAGE, async (browser) => {
+        const device = await browser.newContext();
+        await device.addInitScript(`Object.defineProperty(window, 'localStorage', {
+        get() { throw new DOMException('Access is denied', 'SecurityError'); },
+      })`);
+        const page = await device.newPage();
+        await page.goto(todo.url);
+        expect(await page.textContent('#status')).toContain('needs storage');
+        await page.waitForSelector('#add input:disabled');
+      }),
+    300_000,
+  );
+
   pairTest('a double click deletes one item, and spaces add none', async (here) => {
     for (const title of ['Oil', '  ', 'Rye']) await write(here, title);
     await here.dblclick(box('Delete Tea'));

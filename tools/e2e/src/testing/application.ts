@@ -61,8 +61,10 @@ export interface Page {
   setViewportSize(size: { width: number; height: number }): Promise<void>;
   screenshot(options: { path: string; fullPage: boolean }): Promise<unknown>;
   waitForEvent(name: 'download'): Promise<{ path(): Promise<string> }>;
-  goto(url: string): Promise<unknown>;
-  click(selector: string): Promise<void>;
+  goto(url: string, options?: { readonly waitUntil: 'commit' }): Promise<unknown>;
+  /** Holds each request that matches until `handle` lets it continue. */
+  route(url: string | RegExp, handle: (request: { continue(): Promise<void> }) => Promise<void>): Promise<unknown>;
+  click(selector: string, options?: { readonly force: true }): Promise<void>;
   dblclick(selector: string): Promise<void>;
   inputValue(selector: string): Promise<string>;
   fill(selector: string, text: string): Promise<void>;
