@@ -3,6 +3,7 @@
 export type * from '../total-query.ts';
 export type * from './fold.ts';
 export type * from './paged.ts';
+export type * from './projections.ts';
 export type * from './relay.ts';
 export type * from './service.ts';
 
