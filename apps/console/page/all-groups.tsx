@@ -26,7 +26,7 @@ export function AllGroups(props: Part & { linkOf: (key: string) => string }) {
     <Card
       title={`All: ${by}, ranked by ${measure}`}
       aside={
-        <a class="button" href={filtered({ list: null, sort: null })}>
+        <a class="button switch" href={filtered({ list: null, sort: null })}>
           Show charts
         </a>
       }

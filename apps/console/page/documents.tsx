@@ -2,12 +2,13 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { Kinds } from '@tidemark/wire/responses';
 import { type Found, type List, type Refusal, exchange, get, path, search } from './api.ts';
 import { type Member, columnsOf, pointerOf, recordOf, sorted, valueAt } from './columns.ts';
+import { Failures, FailureTable, idText, searchFailures } from './failures.tsx';
 import { readSort, Search, SortHeader } from './filters.tsx';
 import { type Document, documentsOf, stampOf, useDocuments } from './folded.ts';
 import { Json } from './json.tsx';
 import { topicOf } from './names.ts';
 import { firstRow, Pager } from './pager.tsx';
-import { FailedKeys, useProjections } from './projections.tsx';
+import { kindsOf, useProjections } from './projections.tsx';
 import { route, useChanging, useLoad } from './state.ts';
 import { count, counted, jsonText, membersOf, typeOf, visible } from './text.ts';
 import { Card, type Column, Link, Loaded, Table, Text, Warning } from './widgets.tsx';
@@ -18,13 +19,16 @@ const READ_AT_ONCE = 1000;
 const CELL_CHARS = 80;
 
 type Matches = ((document: Document) => boolean) | null;
+/** `failures` has the matching keys of a projection that have no document because they have failed. */
+type Searched = Found<Document> & { readonly failures?: readonly Document[] };
 
 export function Documents({ stream, chosen }: { stream: string; chosen: string | undefined }) {
   const listed = useChanging(
     () => stampOf(stream),
     () => get<Kinds>('fold-worker', path`/v1/streams/${stream}/documents`),
   );
-  const projections = useProjections(stream);
+  const states = useProjections(stream);
+  const projections = kindsOf(states);
   const kinds = listed.value ? [...listed.value.kinds, ...projections] : [];
   const kindUrl = (kind: string) => path`#/streams/${stream}/documents/${kind}`;
   const first = kinds.find((kind) => kind === topicOf(stream)?.table) ?? kinds[0];
@@ -51,7 +55,7 @@ export function Documents({ stream, chosen }: { stream: string; chosen: string |
           </a>
         ))}
       </nav>
-      {projections.includes(chosen) && <FailedKeys stream={stream} kind={chosen} />}
+      <Failures stream={stream} states={states.value} kind={chosen} />
       <Kind key={chosen} stream={stream} kind={chosen} skipsFailed={projections.includes(chosen)} />
     </>
   );
@@ -69,13 +73,14 @@ function Kind({ stream, kind, skipsFailed }: { stream: string; kind: string; ski
   const matches: Matches =
     wanted === '' ? null : ({ id, fields }) => `${id}\n${jsonText(fields)}`.toLowerCase().includes(wanted);
   const key = jsonText([text, after, failed]);
-  const load = async () => {
+  const load = async (): Promise<Searched> => {
     const searching = search(source, after, matches, READ_AT_ONCE);
     if (matches === null) return searching;
     // A search reads only so far, but the document with just this id comes first in a list of any length.
     const [part, exact] = await Promise.all([searching, fetchIfExists(stream, kind, text)]);
     const others = part.items.filter(({ id }) => id !== exact?.id);
-    return { ...part, items: exact && after === null ? [exact, ...others] : others };
+    const failures = skipsFailed ? await searchFailures(stream, kind, wanted) : [];
+    return { ...part, items: exact && after === null ? [exact, ...others] : others, failures };
   };
   const found = useDocuments(stream, load, key);
   const documentUrl = (id: string) => path`#/streams/${stream}/documents/${kind}/${id}`;
@@ -91,6 +96,12 @@ function Kind({ stream, kind, skipsFailed }: { stream: string; kind: string; ski
                 {!isWhole(value) && <span class="muted">To sort, filter down to {count(READ_AT_ONCE)} or fewer.</span>}
               </header>
               <Warning of={value.warning} />
+              {value.failures?.[0] && (
+                <>
+                  <p class="notice bad">These matching keys have failed, so they have no document.</p>
+                  <FailureTable stream={stream} failures={value.failures} />
+                </>
+              )}
               {value.items.length > 0 ? (
                 <Grid found={value} placeOf={documentUrl} />
               ) : (
@@ -131,12 +142,17 @@ function Count(props: { found: Found<Document>; source: List<Document>; matches:
     return () => stop.abort();
   }, [isCounting]);
   const known = counted(found.items.length, noun);
+  const soFar = found.items.length > 0 ? `At least ${known}` : `No ${noun} so far`;
   return (
     <div class="chips">
       <h2 aria-live="polite" data-fact="Count">
-        <Text of={isWhole(found) ? known : counting || `At least ${known}`} />
+        <Text of={isWhole(found) ? known : counting || soFar} />
       </h2>
-      {!isWhole(found) && !isCounting && <button onClick={() => setCounting(true)}>Count all</button>}
+      {!isWhole(found) && (
+        <button aria-disabled={isCounting} onClick={() => setCounting(true)}>
+          Count all
+        </button>
+      )}
     </div>
   );
 }
@@ -158,8 +174,8 @@ async function countAll(
   return all;
 }
 
-function Nothing({ found: { warning, next, read }, isSearch }: { found: Found<Document>; isSearch: boolean }) {
-  if (warning) return null;
+function Nothing({ found: { warning, next, read, failures }, isSearch }: { found: Searched; isSearch: boolean }) {
+  if (warning || failures?.length) return null;
   if (next !== null) return <p class="empty">Nothing so far. The rest of the list has not been read.</p>;
   if (!isSearch) return <p class="empty">No such documents.</p>;
   return (
@@ -208,7 +224,7 @@ function Grid({ found, placeOf: documentUrl }: { found: Found<Document>; placeOf
             {rows.map((row) => (
               <tr key={row.id}>
                 <td>
-                  <Link to={documentUrl(row.id)} text={row.id} />
+                  <Link to={documentUrl(row.id)} text={idText(row.kind, row.id)} />
                 </td>
                 {columns.map(({ member, kind }) => (
                   <td class={kind}>
@@ -250,7 +266,7 @@ export function OneDocument({ stream, kind, id }: { stream: string; kind: string
     <Loaded of={useLoad(() => exchange<Document>('GET', 'fold-worker', place), place)}>
       {({ body: { fields, versions, stream: holder = stream }, warning }) => (
         <div class="pair lopsided">
-          <Card title={`${kind}/${id}`}>
+          <Card title={`${kind}/${idText(kind, id)}`}>
             <Warning of={warning} />
             <Json of={recordOf(fields)} />
           </Card>

@@ -1,4 +1,4 @@
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { describeEscapedCells } from '@tidemark/wire/csv';
 import type { QueryParameters } from '@tidemark/wire/responses';
 import { AllGroups } from './all-groups.tsx';
@@ -35,6 +35,8 @@ export function Explorer({ total }: { total: NamedTotal }) {
   const part = { total, asked: parameters, measure };
   const linkOf = (key: string) => filtered({ [nameOf(by!)]: key, list: null, sort: null });
   const [card, hasPartialDate] = usePartialDate();
+  const dateProblem = hasPartialDate ? 'Complete the date, or clear it.' : describeEmptyRange(parameters);
+  useFocusOnSwitch(query.has('list'));
 
   const choice = (label: string, name: string, of: readonly string[]) =>
     of.length > 1 && (
@@ -82,17 +84,13 @@ export function Explorer({ total }: { total: NamedTotal }) {
         {choice('Window', 'window', windows)}
         {choice('Group by', 'by', fields)}
         {choice('Measure', 'measure', measures)}
-        <Download total={total} asked={parameters} isOff={hasPartialDate} />
+        <Download total={total} asked={parameters} isOff={dateProblem !== null} />
       </div>
       {searches.map(([field, text]) => (
         <Similar key={field} {...part} field={field} text={text} name={nameOf(field)} />
       ))}
-      {hasPartialDate ? (
-        <Warning of="Complete the date, or clear it." />
-      ) : (
-        <Warnings of={subjectOf(total, parameters)} />
-      )}
-      {!hasPartialDate && results}
+      {dateProblem ? <Warning of={dateProblem} /> : <Warnings of={subjectOf(total, parameters)} />}
+      {!dateProblem && results}
     </>
   );
 }
@@ -105,6 +103,22 @@ const subjectOf = ({ stream, name }: NamedTotal, parameters: QueryParameters) =>
   total: name,
   outside: 1,
 });
+
+/** Each card would show the same refusal. Times are left to the fold-worker, which knows their zone. */
+function describeEmptyRange({ from = '', to = '' }: QueryParameters): string | null {
+  const areDates = [from, to].every((bound) => /^\d{4}-\d\d-\d\d$/.test(bound));
+  return areDates && from >= to ? 'The range is empty: To is excluded, so it must be after From.' : null;
+}
+
+/** The link between the charts and the list goes with its card, so the link back takes over its focus. */
+function useFocusOnSwitch(isListed: boolean): void {
+  const wasListed = useRef(isListed);
+  useLayoutEffect(() => {
+    const hasLostFocus = wasListed.current !== isListed && document.activeElement === document.body;
+    wasListed.current = isListed;
+    if (hasLostFocus) document.querySelector<HTMLElement>('.switch')?.focus();
+  }, [isListed]);
+}
 
 /** A date that is typed in part has the value of an empty field, and fires no `input`. */
 function usePartialDate() {
@@ -158,7 +172,7 @@ const Timeline = ({ total, asked: parameters, measure }: Part) => (
 function TopTen({ total, asked: parameters, measure, linkOf }: Part & { linkOf: (key: string) => string }) {
   const found = useQuery(total, { ...parameters, window: undefined, order: `-${measure}`, limit: `${BARS_MAX}` });
   const listAll = (
-    <a class="button" href={filtered({ list: 'all' })}>
+    <a class="button switch" href={filtered({ list: 'all' })}>
       List all
     </a>
   );

@@ -19,11 +19,11 @@ export async function stampOf(stream: string): Promise<string> {
 }
 
 /** Reads documents, and again after more of their stream has been folded. */
-export const useDocuments = (
+export const useDocuments = <Part extends Found<Document>>(
   stream: string,
-  load: () => Promise<Found<Document>>,
+  load: () => Promise<Part>,
   key: string,
-): Loading<Found<Document>> =>
+): Loading<Part> =>
   useChanging(
     () => stampOf(stream),
     load,

@@ -163,7 +163,8 @@ function Outages() {
   if (names.size === 0) return null;
   return (
     <p class="notice bad" role="status" aria-label="Outages">
-      No response from {[...names].join(', ')}. The page recovers by itself.
+      No response from {[...names].join(', ')}. If Tidemark was stopped, start it again, as with{' '}
+      <code>tidemark start</code>. The page recovers by itself.
     </p>
   );
 }

@@ -39,11 +39,14 @@ function useService(name: Service) {
   // This is loaded rarely, but at once when the service stops or starts responding.
   const isAway = `${error !== undefined}`;
   const ready = useLoad(() => get<Ready>(name, '/readyz'), isAway, SLOW_MS);
-  const outage = ready.error && { what: `${name}: ${ready.error.message}`, cure: `read the log of ${name}` };
+  // If the console itself does not respond, nothing is known of the services.
+  const refusal = ready.error?.status === 0 ? undefined : ready.error;
+  const outage = refusal && { what: `${name}: ${refusal.message}`, cure: `read the log of ${name}` };
+  const readiness = refusal ? 'not ready' : ready.error ? 'not known' : ready.value && 'ready';
   const { checks = {}, warnings = [] } = ready.value ?? {};
   return {
     name,
-    ready,
+    readiness,
     replicas: replicas?.length ?? 0,
     facts: { app: name, outage: outage ?? null, checks, warnings },
     total: (counter: string) => replicas && totalOf(replicas, counter),
@@ -90,10 +93,10 @@ export function Overview() {
       <div class="spread">
         <Heading title="Overview">The path of an event, from ingest to its document.</Heading>
         <div class="chips">
-          {SERVICES.map((name) => system[name]).map(({ name, ready, replicas }) => (
-            <Badge tone={ready.error ? 'bad' : ready.value ? 'good' : ''}>
+          {SERVICES.map((name) => system[name]).map(({ name, readiness, replicas }) => (
+            <Badge tone={readiness === 'not ready' ? 'bad' : readiness === 'ready' ? 'good' : ''}>
               {name}
-              {replicas > 1 && ` ×${replicas}`} {ready.error ? 'not ready' : ready.value && 'ready'}
+              {replicas > 1 && ` ×${replicas}`} {readiness}
             </Badge>
           ))}
         </div>

@@ -1,11 +1,12 @@
 // A list is read in parts, and a part is cut into pages. In the address, `after` is the cursor of the part, `row` the
 // first row of the page within it, and `trail` has the cursor and length of each earlier part.
-import { useRef } from 'preact/hooks';
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { Page, Query } from './api.ts';
 import { here, route } from './state.ts';
 import { count, counted } from './text.ts';
 
 type Trail = (readonly [after: string | null, rows: number])[];
+type Direction = 'first' | 'previous' | 'next' | 'last';
 
 /** Other filters have other rows, so they must also set these parameters. */
 export const FIRST_PAGE = { after: null, row: null, trail: null };
@@ -35,6 +36,12 @@ export function Pager(props: { part: Page<unknown> | undefined; size?: number; n
   if (end < length) next = { row: end };
   else if (part?.next) next = { after: part.next, row: null, trail: writeTrail([...trail, [after, length]]) };
   const first = row > 0 || after !== null ? FIRST_PAGE : null;
+  const isWhole = after === null && !part?.next;
+  const targets = { first, previous, next, last: isWhole && next ? { row: lastRowOf(length) } : null };
+  const press = useTurns(part && targets, () => {
+    const card = footer.current?.parentElement;
+    if (card && card.getBoundingClientRect().top < 0) card.scrollIntoView();
+  });
 
   const hasPages = part ? Boolean(first ?? next) : footer.current !== null;
   if (!hasPages && !note) return null;
@@ -45,32 +52,49 @@ export function Pager(props: { part: Page<unknown> | undefined; size?: number; n
   const range = isCounted
     ? `Rows ${count(skipped + row + 1)} to ${count(skipped + end)}${all}`
     : counted(end - row, 'row');
-  const turn = (text: string, to: Query | null) => {
-    const go = () => {
-      if (!part || !to) return;
-      location.hash = here(to);
-      const card = footer.current!.parentElement!;
-      if (card.getBoundingClientRect().top < 0) card.scrollIntoView();
-    };
-    return (
-      <button aria-disabled={!part || !to} onClick={go}>
-        {text}
-      </button>
-    );
-  };
+  const turn = (text: string, direction: Direction) => (
+    <button aria-disabled={part !== undefined && !targets[direction]} onClick={() => press(direction)}>
+      {text}
+    </button>
+  );
   return (
     <footer class="pager" ref={footer}>
       <span role="status">{[hasPages && end > 0 && range, note].filter(Boolean).join('; ')}</span>
       {hasPages && (
         <div class="chips">
-          {turn('First', first)}
-          {turn('Previous', previous)}
-          {turn(part && length === 0 && next ? 'Search further' : 'Next', next)}
-          {size && after === null && !part?.next && turn('Last', next && { row: lastRowOf(length) })}
+          {turn('First', 'first')}
+          {turn('Previous', 'previous')}
+          {turn(part && length === 0 && next ? 'Search further' : 'Next', 'next')}
+          {size && isWhole && turn('Last', 'last')}
         </div>
       )}
     </footer>
   );
+}
+
+/**
+ * Returns the function that turns the page. Where a press leads is only known when the page before it is shown, so
+ * presses wait in their order. They are dropped if something else changes the address. `targets` is undefined while a
+ * part loads.
+ */
+function useTurns(targets: Record<Direction, Query | null> | undefined, onTurn: () => void) {
+  const shown = location.hash;
+  const waiting = useRef({ address: shown, presses: [] as Direction[] }).current;
+  const proceed = () => {
+    if (waiting.address !== location.hash) Object.assign(waiting, { address: location.hash, presses: [] });
+    while (targets && shown === location.hash && waiting.presses.length > 0) {
+      const target = targets[waiting.presses.shift()!];
+      if (target === null) continue;
+      location.hash = here(target);
+      waiting.address = location.hash;
+      onTurn();
+    }
+  };
+  useLayoutEffect(proceed);
+  return (direction: Direction) => {
+    waiting.presses.push(direction);
+    proceed();
+  };
 }
 
 /** Each part is written as `ROWS:AFTER`. Only the first has no cursor. */

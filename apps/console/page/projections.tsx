@@ -1,61 +1,54 @@
-import type { Watermark } from '@tidemark/wire/responses';
+import type { ProjectionState, ProjectionStates } from '@tidemark/wire/responses';
 import { get, path } from './api.ts';
-import { valueAt } from './columns.ts';
-import { type Document, documentsOf, stampOf } from './folded.ts';
-import { useChanging, useLoad } from './state.ts';
-import { counted } from './text.ts';
-import { Card, type Column, Link, Loaded, Table, Text } from './widgets.tsx';
+import { type Loading, useLoad } from './state.ts';
+import { Badge, Text } from './widgets.tsx';
 
-const PROJECTION = '(projection) ';
-/** The id of a failure that may concern any key. */
-const ANY_KEY = '\u0001';
-const SHOWN_MAX = 5;
 const EVERY_MS = 5000;
 
-/** The kinds of a stream's projections. One whose keys have all failed has no documents, but is among these. */
-export function useProjections(stream: string): string[] {
-  const mark = useLoad(() => get<Watermark>('fold-worker', path`/v1/streams/${stream}/watermark`), stream, EVERY_MS);
-  const names = Object.keys(mark.value?.revisions ?? {});
-  return names.filter((name) => name.startsWith(PROJECTION)).map((name) => name.slice(PROJECTION.length));
+/** A stream's projections. One that is refused, or whose keys have all failed, has no documents, but is among them. */
+export const useProjections = (stream: string, everyMs = EVERY_MS): Loading<ProjectionStates> =>
+  useLoad(() => get<ProjectionStates>('fold-worker', path`/v1/streams/${stream}/projections`), stream, everyMs);
+
+export const kindsOf = ({ value }: Loading<ProjectionStates>): string[] =>
+  value?.projections.map(({ kind }) => kind) ?? [];
+
+/** Says which projections are refused or being rebuilt, and why. A follower is named after its source. */
+export function ProjectionNotices({ of: { value, error } }: { of: Loading<ProjectionStates> }) {
+  if (error)
+    return (
+      <p class="muted">
+        The state of projections is not known: <Text of={error.message} />
+      </p>
+    );
+  const troubled = value?.projections.filter(({ state }) => state !== 'current') ?? [];
+  const sharesState = (follower: ProjectionState, source: ProjectionState) =>
+    follower.from === source.kind && follower.state === source.state;
+  const causes = troubled.filter((projection) => !troubled.some((source) => sharesState(projection, source)));
+  return causes.map((cause) => {
+    const followers = troubled.filter((follower) => sharesState(follower, cause)).map(({ kind }) => kind);
+    return (
+      <section key={cause.kind} class={`notice ${cause.state === 'refused' ? 'bad' : 'warn'}`} aria-label="Projection">
+        <b>
+          The projection {cause.kind} is {cause.state === 'refused' ? 'refused' : 'being rebuilt'}
+        </b>
+        <p>
+          <Text of={cause.reason ?? 'Its reads wait until the fold-worker has computed its states.'} max={2000} />
+        </p>
+        {followers.length > 0 && <p>The same holds for what follows it: {followers.join(', ')}.</p>}
+      </section>
+    );
+  });
 }
 
-/** Shows the first failures of a projection, wherever their keys are in its list. */
-export function FailedKeys({ stream, kind }: { stream: string; kind: string }) {
-  const failures = `(failed) ${kind}`;
-  const found = useChanging(
-    () => stampOf(stream),
-    () => documentsOf(stream, failures).page(null, SHOWN_MAX + 1),
-    kind,
-  );
-  if (found.error)
-    return (
-      <Card title={`Failed keys of ${kind}`}>
-        <Loaded of={found}>{() => null}</Loaded>
-      </Card>
-    );
-  const { items = [] } = found.value ?? {};
-  if (items.length === 0) return null;
-  const all = path`#/streams/${stream}/documents/${failures}`;
-  const member = ({ fields }: Document, name: string) => String(valueAt(fields, ['body', name]) ?? 'unreadable');
-  const opUrl = ({ versions }: Document) => path`#/streams/${stream}/ops/${versions['body']!.seq}`;
-  const columns: Column<Document>[] = [
-    ['Key', ({ id }) => (id === ANY_KEY ? 'any key' : <Link to={all + path`/${id}`} text={id} />)],
-    ['Event', (failure) => <Link to={opUrl(failure)} text={member(failure, 'event')} />],
-    ['Reason', (failure) => <Text of={member(failure, 'reason')} max={1000} />, 'wide'],
-  ];
-  const isAny = items[0]!.id === ANY_KEY;
-  const howMany = items.length > SHOWN_MAX ? `more than ${SHOWN_MAX} failures` : counted(items.length, 'failure');
-  return (
-    <div class="rejects bad" aria-label="Failed keys">
-      <Card title={`The projection ${kind} has ${howMany}`} aside={<a href={all}>Show all</a>}>
-        <Table rows={items.slice(0, SHOWN_MAX)} columns={columns} empty="" />
-        <footer>
-          <span>
-            {isAny ? 'Any of its documents may be wrong.' : 'A failed key has no document, and takes no more events.'}{' '}
-            Correct the projection and raise its revision, or void the event.
-          </span>
-        </footer>
-      </Card>
-    </div>
-  );
+export function ProjectionBadges({ stream }: { stream: string }) {
+  const { value, error } = useProjections(stream, 6 * EVERY_MS);
+  if (value === undefined) return error ? <Badge>not known</Badge> : null;
+  if (value.projections.length === 0) return <>none</>;
+  return <div class="states">{value.projections.map(badgeOf)}</div>;
+}
+
+function badgeOf({ kind, state, failed }: ProjectionState) {
+  if (state === 'refused') return <Badge tone="bad">{kind} refused</Badge>;
+  if (state !== 'current') return <Badge tone="warn">{kind} rebuilding</Badge>;
+  return failed ? <Badge tone="bad">{kind} failed</Badge> : <Badge tone="good">{kind}</Badge>;
 }

@@ -4,15 +4,17 @@ import type { Ingested, ListedTable, TableList } from '@tidemark/wire/responses'
 import { type Refusal, exchange, path, withQuery, type Read } from './api.ts';
 import { valueAt } from './columns.ts';
 import { Explorer } from './explorer.tsx';
+import { Failures } from './failures.tsx';
 import type { TotalRule } from './groups.ts';
 import { WithHealth } from './health.tsx';
 import { Json } from './json.tsx';
 import { streamOf } from './names.ts';
-import { FailedKeys, useProjections } from './projections.tsx';
+import { kindsOf, ProjectionBadges, ProjectionNotices, useProjections } from './projections.tsx';
 import { Rejects, RejectsBadge } from './rejects.tsx';
 import { DEFAULT_TENANT, type Loading, Session, useLoad, useRight, useTenants } from './state.ts';
 import { count, duration, jsonText, membersOf, parseJson, typeOf } from './text.ts';
 import { Total, described } from './totals.tsx';
+import { Voids } from './voids.tsx';
 import { Warnings } from './warnings.tsx';
 import { Card, type Column, Facts, Go, Heading, Link, Loaded, Table, Text } from './widgets.tsx';
 
@@ -60,6 +62,7 @@ export function Tables({ chosen }: { chosen: string | undefined }) {
     ['Table', ({ name }) => <Link to={path`#/tables/${tenant}/${name}`} text={name} />],
     ['Id', (table) => <Text of={idOf(table)} />],
     ['Totals', ({ totals }) => <Text of={Object.keys(withoutRollups(totals ?? {})).join(', ') || 'none'} />],
+    ['Projections', ({ name }) => <ProjectionBadges stream={streamOf(tenant, name)} />],
     ['Rejects', ({ name }) => <RejectsBadge tenant={tenant} table={name} />],
   ];
   return (
@@ -106,7 +109,7 @@ export function OneTable({ tenant, name }: { tenant: string; name: string }) {
                 Records
               </a>
             )}
-            {projections.map((kind) => (
+            {kindsOf(projections).map((kind) => (
               <a class="button" href={path`#/streams/${stream}/documents/${kind}`}>
                 Projection <Text of={kind} />
               </a>
@@ -117,16 +120,16 @@ export function OneTable({ tenant, name }: { tenant: string; name: string }) {
           </div>
         )}
       </div>
+      {mayRead && <ProjectionNotices of={projections} />}
+      <Failures stream={stream} states={projections.value} />
       {mayRead && <Rejects tenant={tenant} table={name} />}
       {mayRead && <Warnings of={{ stream, outside: 1 }} />}
-      {projections.map((kind) => (
-        <FailedKeys key={kind} stream={stream} kind={kind} />
-      ))}
       <WithHealth stream={stream}>
         <Loaded of={tables}>
           {() => !table && <p class="empty">This tenant has no such table that you may use.</p>}
         </Loaded>
         {table && mayRead && <Totals tenant={tenant} table={table} />}
+        {mayRead && <Voids tenant={tenant} table={name} />}
         {table && (
           <div class="pair">
             <Definition table={table} />
@@ -141,6 +144,8 @@ export function OneTable({ tenant, name }: { tenant: string; name: string }) {
 export function OneTotal({ tenant, table, name }: { tenant: string; table: string; name: string }) {
   const stream = streamOf(tenant, table);
   const tables = useTables(tenant);
+  // The list of tables lacks those that the caller may not read, and the stream's summary shows that refusal.
+  const missing = useRight('read', tenant, stream) && <p class="empty">There is no such total.</p>;
   const rule = valueAt(tables.value?.find((candidate) => candidate.name === table)?.totals, [name]) as
     | TotalRule
     | undefined;
@@ -150,9 +155,7 @@ export function OneTotal({ tenant, table, name }: { tenant: string; table: strin
         A total of <Link to={path`#/tables/${tenant}/${table}`} text={table} />. {rule && <Text of={described(rule)} />}
       </Heading>
       <WithHealth stream={stream}>
-        <Loaded of={tables}>
-          {() => (rule ? <Explorer total={{ stream, name, rule }} /> : <p class="empty">There is no such total.</p>)}
-        </Loaded>
+        <Loaded of={tables}>{() => (rule ? <Explorer total={{ stream, name, rule }} /> : missing)}</Loaded>
       </WithHealth>
     </>
   );

@@ -2,7 +2,7 @@ import { get, type Query } from './api.ts';
 import { stampOf } from './folded.ts';
 import { useChanging } from './state.ts';
 import { jsonText } from './text.ts';
-import { Text } from './widgets.tsx';
+import { Command, Text } from './widgets.tsx';
 
 /** The parameters of the console's own route. Its server finds the warnings as `tidemark query` does. */
 type Subject = Query & { readonly stream: string };
@@ -48,17 +48,13 @@ export function Warnings({ of: subject }: { of: Subject }) {
   );
 }
 
-/** A line of advice may end in a command, which one click selects. */
+/** A line of advice may end in a command. */
 function Step({ line }: { line: string }) {
   const [, words = line, command] = /^(.*?: )(tidemark .*)$/s.exec(line) ?? [];
   return (
     <p>
       <Text of={words} max={CHARS_MAX} />
-      {command && (
-        <code>
-          <Text of={command} max={Infinity} />
-        </code>
-      )}
+      {command && <Command of={command} />}
     </p>
   );
 }

@@ -15,6 +15,13 @@ export const Link = ({ to, text }: { to: string; text: string }) => (
   </a>
 );
 
+/** Text to paste, which one click selects. It is never cut. */
+export const Command = ({ of }: { of: string }) => (
+  <code class="command">
+    <Text of={of} max={Infinity} />
+  </code>
+);
+
 export const Badge = ({ tone = '', children }: { tone?: '' | 'good' | 'warn' | 'bad'; children: Children }) => (
   <span class={`badge ${tone}`}>{children}</span>
 );

@@ -57,7 +57,7 @@ const SERVICES = [
     routes: routes(
       'GET /v1/fold(/(streams|summary|parked|leases|totals))?',
       'GET /v1/table-files',
-      'GET /v1/streams/*/(watermark|lag|parked|totals/*|documents(/*){0,2})',
+      'GET /v1/streams/*/(watermark|lag|projections|parked|totals/*|documents(/*){0,2})',
       'POST /v1/streams/*/parked/\\d+/retry',
       'DELETE /v1/streams/*/parked/\\d+',
     ),

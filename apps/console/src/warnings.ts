@@ -4,6 +4,7 @@ import {
   findForeignQueue,
   findForeignViews,
   findUnstored,
+  isRecoverable,
   listAdvice,
   type Warning,
   warningsIn,
@@ -11,8 +12,10 @@ import {
 import { Concerns } from '@tidemark/fold/concerns';
 import { counted } from '@tidemark/kernel/counted';
 import { type HttpResponse, json } from '@tidemark/service-kit/plain';
-import { parseStreamName } from '@tidemark/wire';
+import { rejectsTable } from '@tidemark/tables';
+import { parseStreamName, streamName } from '@tidemark/wire';
 import type { QueryResponse, QueuePosition, StreamEnds, TenantIntake } from '@tidemark/wire/responses';
+import { shellCommand } from '@tidemark/wire/shell';
 import type { ConsoleSettings } from './config.ts';
 import { refusal } from './forward.ts';
 import { connectAsCaller, type Get, Refused, relayReader, unless } from './readers.ts';
@@ -60,8 +63,24 @@ export async function respondWithWarnings(
   }
   const values = { tenant: topic.tenant === '0' ? undefined : topic.tenant };
   const origin = { call: { args: [topic.table, total ?? 'TOTAL'], values }, stream, query };
-  const advised = warnings.map((warning) => ({ message: warning.message, advice: listAdvice(warning, origin) }));
+  const advised = warnings.map((warning) => ({
+    message: warning.message,
+    advice: [...listAdvice(warning, origin), ...listLastStep(warning, warnings, subject)],
+  }));
   return json(JSON.stringify({ warnings: advised }));
+}
+
+/**
+ * An erasure takes all rejects of the table. So it is not advised beside a query, which prints only its own, or while
+ * other warnings concern rejects.
+ */
+function listLastStep(warning: Warning, all: readonly Warning[], { tenant, table, total }: Subject): string[] {
+  const ofRejects = all.filter(({ cause }) => cause === 'rejects' || cause === 'deleted-rejects');
+  if (!isRecoverable(warning) || total !== undefined || ofRejects.length > 1) return [];
+  const command = shellCommand(['erase', streamName(tenant, rejectsTable(table))], {});
+  return [
+    `last, print them again, and if none is left to import, delete all rejects, which ends this notice: ${command}`,
+  ];
 }
 
 async function* findWarnings(get: Getters, subject: Subject): AsyncGenerator<Warning> {

@@ -9,7 +9,6 @@ import { ask } from '../testing/http.ts';
 import { type ServiceName } from '../testing/launcher.ts';
 import { type RefusingReceiver, startRefusingReceiver } from '../testing/refusing-receiver.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
-import { shows } from './page-steps.ts';
 
 export const MS_MAX = 300_000;
 export const HOSTILE = `<img src=x onerror=window.ran=1></td><script>window.ran=1</script>/../%2F?#'&amp;`;
@@ -136,16 +135,6 @@ export const find = (page: Page, text: string): Promise<void> => page.fill('[nam
 export async function showsFacts(page: Page, facts: Record<string, number | string>): Promise<void> {
   for (const [name, value] of Object.entries(facts))
     await page.waitForSelector(`[data-fact="${name}"] >> text="${value.toLocaleString('en-US')}"`);
-}
-
-/** With the keyboard alone. */
-export async function confirm(page: Page, button: string, result: string): Promise<void> {
-  await page.press(`[aria-label^="${button}"]`, 'Enter');
-  await shows(page, 'dialog :focus', 'Cancel');
-  for (const key of ['Tab', 'Enter']) await page.keyboard.press(key);
-  await shows(page, 'dialog', result);
-  await page.keyboard.press('Enter');
-  await page.waitForSelector('dialog', { state: 'detached' });
 }
 
 /** Starts and fills the services and the console, which the tests of a file share. */

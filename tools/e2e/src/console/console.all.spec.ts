@@ -3,7 +3,6 @@ import {
   ODD,
   askAsAdmin,
   browserTest,
-  confirm,
   find,
   fold,
   home,
@@ -13,7 +12,7 @@ import {
   showsFacts,
   useConsole,
 } from './console-site.ts';
-import { shows, textsOf } from './page-steps.ts';
+import { confirm, shows, textsOf } from './page-steps.ts';
 
 useConsole();
 

@@ -1,3 +1,4 @@
+import { encodeEvent } from '@tidemark/wire';
 import { shows, textsOf } from './page-steps.ts';
 import { checkWidths, signToken, UsageSite } from './usage-site.ts';
 
@@ -8,8 +9,23 @@ const MODULE = `export default { projections: [{
     if (data.quantity < 0) throw new Error('<b>a negative quantity</b>');
     return { items: (state?.items ?? 0) + data.quantity };
   },
+}, {
+  kind: 'account', revision: 0, table: 'entries',
+  key: ({ data }) => data.account,
+  fold(state, { data }) {
+    if (data.add === 'much') throw new Error('no amount');
+    return { sum: (state?.sum ?? 0) + data.add };
+  },
+}, {
+  kind: 'a_copy', revision: 0, from: 'account', key: ({ data }) => data.key, fold: (_, { data }) => data.after,
+}, {
+  kind: 'bank', revision: 0, from: 'account', key: () => 'all',
+  fold(state, { data }) {
+    if (data.key === 'thief') throw new Error('no customer');
+    return { sum: (state?.sum ?? 0) + data.after.sum - (data.before?.sum ?? 0) };
+  },
 }] };`;
-const site = new UsageSite({ sales: { ordered: true, documents: false } }, (prepared) => {
+const site = new UsageSite({ sales: { ordered: true, documents: false }, entries: {} }, (prepared) => {
   prepared.env['FOLD_REDUCERS'] = prepared.write('projections.mjs', MODULE);
 });
 const ORDERS = 'streams/acme.sales/documents/order';
@@ -34,6 +50,10 @@ site.pageTest('a failed key is shown with its event and reason, beside the other
   await checkWidths(page, 'projection');
   await page.fill('[name=q]', 'o-205');
   await shows(page, '[data-fact=Count]', '9 matching documents');
+  await page.fill('[name=q]', 'O-2050');
+  await shows(page, '[data-fact=Count]', '0 matching documents');
+  await shows(page, '.notice:has-text("keys have failed") + table', 'o-2050');
+  await checkWidths(page, 'failed-search');
   await page.click('[data-label=Key] a');
   await shows(page, '.tree', '"items": 2');
   await page.evaluate('history.back()');
@@ -53,4 +73,61 @@ site.pageTest('an event without a key puts every document in doubt', async (open
   ]);
   await page.click('.grid >> text="o-1000"');
   await shows(page, '[role=alert]', 'any key of the projection "order" may lack the event "keyless"');
+  await page.evaluate('history.back()');
+  await page.click('text="Show all"');
+  await page.click('.grid >> text="any key"');
+  await shows(page, 'h2', '(failed) order/any key');
+});
+
+const ENTRIES = 'tables/acme/entries';
+const badgesOf = (table: string) => `tr:has(a[href$="/${table}"]) [data-label=Projections]`;
+
+site.pageTest('a reader sees that projections are refused, until the named command has run', async (open) => {
+  await site.send('entries', [{ event_id: 'first', account: 'ada', add: 5 }]);
+  const list = await open('tables/acme', signToken('reader'));
+  await shows(list, badgesOf('entries'), 'account refuseda_copy refusedbank refused');
+  await shows(list, badgesOf('sales'), 'order failed');
+  await checkWidths(list, 'tables');
+  const page = await open(ENTRIES, signToken('reader'));
+  await shows(page, '[aria-label=Projection]', 'run tidemark table ordered entries on');
+  expect(await textsOf(page, '[aria-label=Projection]')).toEqual([
+    expect.stringMatching(/^The projection account is refused.*follows it: a_copy, bank\.$/),
+  ]);
+  await checkWidths(page, 'refused');
+  await site.tidemark('table', 'ordered', 'entries', 'on', '--tenant', 'acme');
+  await page.waitForSelector('[aria-label=Projection]', { state: 'detached' });
+});
+
+site.pageTest('one card has the cause, the followers that it stops, and the void that ends it', async (open) => {
+  // A void waits until its events are a minute old, so these arrived long ago, and in one millisecond.
+  for (const [id, add] of Object.entries({ sound: 2, wrong: 'much' })) {
+    const data = JSON.stringify({ event_id: id, account: 'ada', add });
+    const receivedTimestamp = '2026-01-02T03:04:05.678901Z';
+    await site.publish('entries', encodeEvent({ table: 'entries', receivedTimestamp, id, entity: null, data }));
+  }
+  const page = await open(ENTRIES, signToken('reader'));
+  await shows(page, '[aria-label="Failed keys"]:has(.command)', 'for every key: a_copy, bank.');
+  expect(await textsOf(page, '[aria-label="Failed keys"] h2')).toEqual(['The projection account has 1 failure']);
+  await checkWidths(page, 'failed');
+  const follower = await open('streams/acme.entries/documents/bank');
+  await shows(follower, '[aria-label="Failed keys"] h2', 'The projection account has 1 failure');
+
+  expect((await site.runAdvice(page, 'table void', { confirms: true })).stdout).toContain('voids 1 event');
+  await shows(follower, '.grid tbody', 'all7');
+  await page.waitForSelector('[aria-label="Failed keys"]', { state: 'detached' });
+  await shows(page, '.card:has(h2:has-text("1 void"))', '{"/event_id":"wrong"}');
+  expect((await site.runAdvice(page, '--list')).stdout).toContain('fails a projection');
+  await checkWidths(page, 'voids');
+  await page.click('text="Records"');
+  await page.click('.grid >> text="wrong"');
+  await shows(page, '.tree', 'much');
+  await shows(page, '[aria-label=Voids]', "the table's 1 void");
+  await checkWidths(page, 'voided');
+});
+
+site.pageTest('a follower that fails by itself has its own card', async (open) => {
+  await site.send('entries', [{ event_id: 'theft', account: 'thief', add: 1 }]);
+  const page = await open(ENTRIES);
+  await shows(page, '[aria-label="Failed keys"]', 'correct the projection bank');
+  expect(await textsOf(page, '[aria-label="Failed keys"] h2')).toEqual(['The projection bank has 1 failure']);
 });

@@ -1,9 +1,11 @@
-// A console before services that accept the JWTs of an issuer of the test's own.
+// A console before services that accept the JWTs of an issuer of the test's own. It has a path prefix.
 import { generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
+import { connectEmbeddedBroker } from '@tidemark/broker/embedded';
+import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit';
 import { type Page, sharedBrowser } from '../testing/application.ts';
 import { Deployment, untilReady } from '../testing/deployment.ts';
 import { ask } from '../testing/http.ts';
@@ -33,10 +35,11 @@ export function signToken(sub: string, claims: object = {}, key: KeyObject = key
 
 /** Its tables belong to the tenant acme. Create one for each spec file, outside of its tests. */
 export class UsageSite extends Deployment {
+  /** The address that `open` goes to. */
+  home = '';
   readonly #withBrowser = sharedBrowser();
-  #home = '';
 
-  constructor(tables: Record<string, object>, prepare: (site: UsageSite) => void = () => {}) {
+  constructor(tables: Record<string, object>, prepare: (site: UsageSite) => void | Promise<void> = () => {}) {
     super(null, root);
     const published = { keys: [{ ...keys.publicKey.export({ format: 'jwk' }), kid: 'first', alg: 'ES256' }] };
     const issuer = createServer((_, response) => response.end(JSON.stringify(published)));
@@ -54,10 +57,11 @@ export class UsageSite extends Deployment {
         RELAY_INTAKE: 'on',
       });
       for (const [name, table] of Object.entries(tables)) this.saveTable(name, table, 'acme');
-      prepare(this);
+      await prepare(this);
       await this.resume('relay', 'ingest', 'fold-worker');
-      server = new ServiceProcess('console', { ...this.env, ...NO_TOKEN, CONSOLE_ADDR: '127.0.0.1:0' });
-      this.#home = (await server.listening()).url;
+      const settings = { CONSOLE_ADDR: '127.0.0.1:0', CONSOLE_PATH: '/ops' };
+      server = new ServiceProcess('console', { ...this.env, ...NO_TOKEN, ...settings });
+      this.home = `${(await server.listening()).url}/ops/`;
     }, 300_000);
     afterAll(async () => {
       await Promise.all([server?.destroy(), this.remove()]);
@@ -82,6 +86,24 @@ export class UsageSite extends Deployment {
     await this.askAsAdmin(`${this.urls.fold}/v1/streams/acme.${table}/watermark?min_seq=head&wait=55`);
   }
 
+  /** Puts a message into the embedded queue, past ingest. */
+  async publish(table: string, body: Uint8Array): Promise<void> {
+    const dependencies = { clock: systemClock, sleeper: systemSleeper, random: systemRandom };
+    const broker = await connectEmbeddedBroker({ folder: this.path('data/queue'), ...dependencies });
+    await broker.openQueue('acme', 1n << 30n);
+    await broker.publish({ queueName: 'acme', table }, body);
+    await broker.close();
+  }
+
+  /** Runs the command that the page shows, and that has this text. `file` takes the place of FILE. */
+  async runAdvice(page: Page, text: string, { file = '', confirms = false } = {}) {
+    const command = await page.textContent(`.command:has-text("${text}")`);
+    const words = command!.match(/'[^']*'|\S+/g)!.map((word) => word.replace(/^'|'$/g, '').replace(/^FILE$/, file));
+    const result = await this.run(...words.slice(1), ...(confirms ? ['--yes'] : []));
+    expect(result).toMatchObject({ code: 0 });
+    return result;
+  }
+
   /** Declares a test, whose `open` signs in and goes to an address. */
   pageTest(title: string, work: (open: (address: string, token?: string) => Promise<Page>) => Promise<void>): void {
     const run = () =>
@@ -91,7 +113,7 @@ export class UsageSite extends Deployment {
           const page = await (await browser.newContext({ reducedMotion: 'reduce' })).newPage();
           page.setDefaultTimeout(60_000);
           page.on('pageerror', (problem) => problems.push(problem));
-          await page.goto(`${this.#home}/#/${address}`);
+          await page.goto(`${this.home}#/${address}`);
           await page.fill('[name=token]', token);
           await page.press('[name=token]', 'Enter');
           await page.waitForSelector('.top, [role=alert]');

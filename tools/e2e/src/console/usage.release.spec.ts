@@ -127,6 +127,40 @@ site.pageTest('records page both ways past row 1,000, and an id is found among a
   await shows(page, 'tbody tr:first-child', 'call-19999');
 });
 
+site.pageTest(
+  'the focus stays on the link between charts and list, and each quick press turns a page',
+  async (open) => {
+    const page = await open(EXPLORE);
+    await page.press('text="List all"', 'Enter');
+    await shows(page, 'a:focus', 'Show charts');
+    await page.keyboard.press('Enter');
+    await shows(page, 'a:focus', 'List all');
+
+    const records = await open(`${RECORDS}?row=800`);
+    await shows(records, '.pager', 'Rows 801 to 850');
+    const pressAtOnce = (button: number, times: number) =>
+      records.evaluate(
+        `for (let i = 0; i < ${times}; i++) document.querySelectorAll('.pager button')[${button}].click()`,
+      );
+    await pressAtOnce(2, 10);
+    await shows(records, '.pager', 'Rows 1,301 to 1,350');
+    await pressAtOnce(1, 30);
+    await shows(records, '.pager', 'Rows 1 to 50');
+    await records.fill('[name=q]', 'nowhere');
+    await shows(records, '[data-fact=Count]', 'No matching document so far');
+  },
+);
+
+site.pageTest('an empty range and a missing permission are each said once', async (open) => {
+  const page = await open(`${EXPLORE}?from=2025-02-01&to=2025-01-01`);
+  await shows(page, '[role=alert]', 'The range is empty');
+  expect(await textsOf(page, '[role=alert], .warnings, .checking, .totals')).toHaveLength(1);
+  const sender = await open('tables/acme/calls/unknown', signToken('sender'));
+  await sender.waitForSelector('main:not(:has([aria-busy])) >> text=Your token does not allow this');
+  expect(await sender.textContent('main')).not.toContain('no such total');
+  await shows(await open('tables/acme/calls/unknown'), 'p', 'There is no such total.');
+});
+
 site.pageTest('a consumer can be moved at any width, and ids of whole rows are not typed', async (open) => {
   await site.tidemark('consumers', 'create', 'acme.calls', 'billing-export', '--from', '1');
   const page = await open('consumers');

@@ -1,7 +1,4 @@
 // The console's warnings are those of the command, and its advice gets the events billed.
-import { connectEmbeddedBroker } from '@tidemark/broker/embedded';
-import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit';
-import type { Page } from '../testing/application.ts';
 import { downloadCsv, shows, textsOf } from './page-steps.ts';
 import { checkWidths, signToken, UsageSite } from './usage-site.ts';
 
@@ -13,15 +10,6 @@ const site = new UsageSite({
 const TODAY = new Date().toISOString().slice(0, 10);
 const event = (id: string, price: unknown, time = TODAY) => ({ event_id: id, customer: 'bo', time, price });
 
-/** Runs the command that the page shows, and that has this text. */
-async function runAdvice(page: Page, text: string, file = '') {
-  const command = await page.textContent(`.warnings code:has-text("${text}")`);
-  const words = command!.match(/'[^']*'|\S+/g)!.map((word) => word.replace(/^'|'$/g, '').replace(/^FILE$/, file));
-  const result = await site.run(...words.slice(1));
-  expect(result).toMatchObject({ code: 0 });
-  return result;
-}
-
 const queryCsv = async (table: string, ...options: string[]) =>
   site.run('query', table, 'usage', '--tenant', 'acme', '--by', 'customer', '--csv', ...options);
 
@@ -31,7 +19,7 @@ site.pageTest("the overview's link leads to an old unreadable price, and the adv
   await page.click('[aria-label="Flawed events"] a');
   await shows(page, '.warnings', 'with new ids, and then void the originals');
   await checkWidths(page, 'unreadable');
-  const { stdout, stderr } = await runAdvice(page, '--events unreadable.price');
+  const { stdout, stderr } = await site.runAdvice(page, '--events unreadable.price');
   expect(JSON.parse(stdout)).toEqual(event('old', '2,50', '2025-01-15'));
 
   await page.fill('[name=event]', JSON.stringify(event('old-corrected', 2.5, '2025-01-15')));
@@ -46,11 +34,7 @@ site.pageTest("the overview's link leads to an old unreadable price, and the adv
 
 site.pageTest('Explore warns of rejects and dead letters as the command does, and so does its file', async (open) => {
   await site.send('hooks', [event('sound', 1), event('refused', '2.50')], '/v1/in/acme/hooks');
-  const dependencies = { clock: systemClock, sleeper: systemSleeper, random: systemRandom };
-  const broker = await connectEmbeddedBroker({ folder: site.path('data/queue'), ...dependencies });
-  await broker.openQueue('acme', 1n << 30n);
-  await broker.publish({ queueName: 'acme', table: 'hooks' }, Buffer.from('no event'));
-  await broker.close();
+  await site.publish('hooks', Buffer.from('no event'));
   const { stderr } = await queryCsv('hooks', '--wait');
   const ofCommand = [...stderr.matchAll(/^warning: (.*)/gm)].map(([, message]) => message);
   expect(ofCommand).toHaveLength(2);
@@ -58,6 +42,7 @@ site.pageTest('Explore warns of rejects and dead letters as the command does, an
   const page = await open('tables/acme/hooks/usage');
   await page.waitForSelector('.warnings');
   expect(await textsOf(page, '.warnings li > bdi')).toEqual(ofCommand);
+  expect(await textsOf(page, '.command')).not.toContainEqual(expect.stringContaining('erase'));
   await downloadCsv(page);
   await shows(page, '.filters [role=alert]', 'The file may be incomplete: see the 2 warnings');
   await checkWidths(page, 'warnings');
@@ -69,9 +54,15 @@ site.pageTest('Explore warns of rejects and dead letters as the command does, an
   const table = await open('tables/acme/hooks');
   await shows(table, '.warnings', '1 dead letter');
   await checkWidths(table, 'rejects');
-  const { stdout: printed } = await runAdvice(table, 'table rejects');
-  await runAdvice(table, 'ingest FILE', site.write('corrected.ndjson', printed.replace('"2.50"', '2.50')));
+  const { stdout: printed } = await site.runAdvice(table, 'table rejects');
+  const file = site.write('corrected.ndjson', printed.replace('"2.50"', '2.50'));
+  await site.runAdvice(table, 'ingest FILE', { file });
   await table.waitForSelector('[data-fact=Range] >> text="3.50"');
+  await shows(table, '.warnings', 'not included unless imported since');
+  expect((await site.runAdvice(table, 'table rejects')).stdout).toBe('');
+  await site.runAdvice(table, 'erase acme.hooks_rejected', { confirms: true });
+  await table.waitForSelector('main:not(:has(.rejects)) .warnings li:only-child:has-text("1 dead letter")');
+  expect(await textsOf(table, '[data-fact=Range] strong')).toEqual(['3.50']);
 });
 
 site.pageTest('while the relay is away, a figure says that it was not checked', async (open) => {
