@@ -48,7 +48,7 @@ export class Notifications {
       },
     });
     await this.#link.flush().catch(throwFault);
-    if (this.#link.connection.info?.cluster !== undefined) await this.#link.sleeper.sleep(CLUSTER_SETTLES_MS);
+    if (this.#link.isCluster) await this.#link.sleeper.sleep(CLUSTER_SETTLES_MS);
     return {
       close: async () => {
         if (!this.#link.isClosed) subscription.unsubscribe();
