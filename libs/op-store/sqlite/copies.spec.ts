@@ -1,4 +1,5 @@
-import { chmodSync, copyFileSync, renameSync, rmSync, statSync } from 'node:fs';
+import { chmodSync, copyFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
 import Database from 'better-sqlite3';
 import { someOps } from '../testing/index.ts';
 import { Scratch } from '../testing/sqlite/scratch.ts';
@@ -40,6 +41,55 @@ test('LIF-12: a file that was copied back begins one timeline', async () => {
   expect([await run(), await run()]).toEqual([true, false]);
 });
 
+const startFiles = (): string[] =>
+  readdirSync(path.dirname(scratch.file))
+    .filter((name) => name.includes('-start-'))
+    .map((name) => path.join(path.dirname(scratch.file), name));
+
+/** Copies the log, starts on it once more, and writes the copy over its file. */
+async function overwrite(): Promise<void> {
+  copyFileSync(scratch.file, `${scratch.file}.copy`);
+  await run();
+  copyFileSync(`${scratch.file}.copy`, scratch.file);
+}
+
+function makeItOlder(): void {
+  inFile((db) => db.exec('DROP TABLE log_start'));
+  for (const file of startFiles()) rmSync(file);
+}
+
+test.each([
+  ['this release', () => {}],
+  ['an earlier release', makeItOlder],
+  ['a clock that is then set back', () => inFile((db) => db.exec('UPDATE log_start SET start_us = start_us * 2'))],
+])('LIF-12: a copy from %s that is written over the file begins one timeline', async (_, change) => {
+  await run();
+  change();
+  await overwrite();
+  expect([await run(), await run()]).toEqual([true, false]);
+});
+
+test('a copy that was written over the file begins no second timeline after an earlier release began one', async () => {
+  await run();
+  await overwrite();
+  const { lifetime, close } = await scratch.open();
+  scratch.time.advance(1000);
+  await lifetime.enable();
+  await lifetime.beginTimeline(() => ({}));
+  await close();
+  expect(await run()).toBe(false);
+});
+
+test('a start that is killed between its two writes begins no timeline, and leaves no file for long', async () => {
+  await run();
+  const [before] = startFiles();
+  await run();
+  renameSync(startFiles()[0]!, before!);
+  expect(await run()).toBe(false);
+  writeFileSync(before!, '');
+  expect([await run(), startFiles().length]).toEqual([false, 1]);
+});
+
 test('a reader leaves it to the relay to recognise a copy', async () => {
   await run();
   copyBack();
@@ -53,6 +103,8 @@ test('a reader leaves it to the relay to recognise a copy', async () => {
 test.each([
   ['a restart', () => {}],
   ['an upgrade', () => inFile((db) => db.exec('DROP TABLE log_file'))],
+  ['an upgrade from a release that notes no starts', makeItOlder],
+  ['a new log in place of a deleted one', () => rmSync(scratch.file)],
   ['VACUUM', () => inFile((db) => db.exec('VACUUM'))],
   ['a backup', () => inFile((db) => db.exec(`VACUUM INTO '${scratch.file}.backup'`))],
   ['chmod', () => chmodSync(scratch.file, 0o600)],

@@ -13,16 +13,17 @@ afterEach(() => scratch.remove());
 
 describe('while another process writes', () => {
   let writer: Database.Database;
-  beforeEach(async () => {
-    // The first real connection writes, to note the birth of the file.
-    await (await scratch.openWithThread()).close();
+  /** The other process takes the lock afterwards, because a start writes. */
+  async function openBesideWriter(busyTimeoutMs?: number) {
+    const stores = await scratch.openWithThread(busyTimeoutMs);
     writer = new Database(scratch.file);
     writer.exec('BEGIN IMMEDIATE');
-  });
+    return stores;
+  }
   afterEach(() => writer.close());
 
   it('an append waits while this thread reads, and is stored when the other process has finished', async () => {
-    const { opStore } = await scratch.openWithThread();
+    const { opStore } = await openBesideWriter();
     const appended = opStore.append('s', someOps(1));
     expect(await opStore.read('s', 0n, 10)).toEqual({ ops: [], next: 0n });
     writer.exec('COMMIT');
@@ -30,7 +31,7 @@ describe('while another process writes', () => {
   });
 
   it('OPS-6: an append is not done when the wait is over', async () => {
-    const { opStore } = await scratch.openWithThread(100);
+    const { opStore } = await openBesideWriter(100);
     await expect(opStore.append('s', someOps(1))).rejects.toMatchObject({
       code: 'unavailable',
       outcome: 'not-done',
@@ -39,7 +40,7 @@ describe('while another process writes', () => {
   });
 
   it('OPS-3: an append that waits when the store is closed is still stored, and a later call is refused', async () => {
-    const { opStore } = await scratch.openWithThread();
+    const { opStore } = await openBesideWriter();
     const appended = opStore.append('s', someOps(1));
     const closed = opStore.close();
     await expect(opStore.append('s', someOps(2))).rejects.toMatchObject({ code: 'unavailable', outcome: 'not-done' });
@@ -49,6 +50,7 @@ describe('while another process writes', () => {
   });
 
   it('RLY-15: a known replica is answered without waiting', async () => {
+    await openBesideWriter();
     writer.exec(`INSERT INTO prefix_claims VALUES ('s', 'aaaa', 'uuid-A'); COMMIT; BEGIN IMMEDIATE`);
     const { prefixRegistry } = await scratch.open(0);
     expect(await prefixRegistry.register('s', 'aaaa', 'uuid-A')).toEqual({ outcome: 'registered' });
