@@ -1,7 +1,7 @@
 import { ManualTime } from '@tidemark/kernel/testing';
 import type { FastifyRequest } from 'fastify';
 import { faultResponse } from '../http/response.ts';
-import { isFromElsewhere, LocalGuard } from './local-guard.ts';
+import { isForOtherHost, isFromElsewhere, LocalGuard } from './local-guard.ts';
 
 test.each([
   [{}, false],
@@ -19,6 +19,34 @@ test.each([
   [{ forwarded: 'by=127.0.0.1;proto=https' }, true],
 ])('SEC-1: a request with the headers %j is from elsewhere: %s', (headers, expected) => {
   expect(isFromElsewhere(headers)).toBe(expected);
+});
+
+test.each([
+  [{}, false],
+  [{ host: '127.0.0.1:8787' }, false],
+  [{ host: '[::1]:8787' }, false],
+  [{ host: 'LocalHost.:8787', 'x-forwarded-host': 'shop.localhost:3000' }, false],
+  [{ host: 'host.docker.internal:8788', forwarded: 'for=127.0.0.1;host="localhost:3000"' }, false],
+  [{ host: '0.0.0.0:8787' }, false],
+  [{ host: 'hooks.example.com' }, true],
+  [{ host: '192.0.2.7:8787' }, true],
+  [{ host: 'localhost.example.com' }, true],
+  [{ host: 'notlocalhost' }, true],
+  [{ host: '127.0.0.1:8787', 'x-forwarded-host': 'localhost, hooks.example.com' }, true],
+  [{ host: '127.0.0.1:8787', forwarded: 'for=127.0.0.1;host=hooks.example.com' }, true],
+])('SEC-1: a request with the headers %j is for another host: %s', (headers, expected) => {
+  expect(isForOtherHost(headers)).toBe(expected);
+});
+
+test('SEC-1: under another host name only probes, metrics and signed posts pass', async () => {
+  const guard = new LocalGuard(new ManualTime(), ['/signed']);
+  const statusOf = async (url: string) => {
+    const request = { routeOptions: { url }, headers: { host: 'hooks.example.com' } } as unknown as FastifyRequest;
+    return (await guard.check(request, faultResponse))?.status ?? 200;
+  };
+  const routes = ['/v1/ingest', '/readyz', '/metrics', '/signed'];
+  expect(await Promise.all(routes.map(statusOf))).toEqual([503, 200, 200, 200]);
+  expect(await guard.check(proxied('/metrics'), faultResponse)).toMatchObject({ status: 503 });
 });
 
 const proxied = (url: string) =>
