@@ -1,0 +1,26 @@
+import { type JsonObject, readJson } from '@tidemark/wire';
+import { Direction } from './direction.ts';
+
+const at = (...values: unknown[]): object[] => values.map((value) => ({ at: value }));
+const day = (nth: number): string => `2026-03-0${nth}`;
+
+test.each<[string, object[], string | null]>([
+  ['falling days with a tie', at(day(3), day(2), day(2), day(1)), 'at'],
+  ['rising days', at(day(1), day(2)), null],
+  ['one day', at(day(1), day(1)), null],
+  ['times that are sorted by key first', at(day(2), day(3), day(1), day(2)), null],
+  ['times that rise only by their offsets', at('2026-03-01T10:00:00+02:00', '2026-03-01T09:00:00Z'), null],
+  ['falling seconds', at(1_772_000_002, 1_772_000_001), 'at'],
+  ['falling American dates', at('3/13/2026', '3/2/2026', '2/3/2026'), 'at'],
+  ['rising European dates', at('01.03.2026', '02.03.2026', '13.03.2026', '01.04.2026'), null],
+  ['falling European dates', at('01.04.2026', '13.03.2026', '02.03.2026'), 'at'],
+  ['a nested time', at({ made: day(2) }, { made: day(1) }), 'at/made'],
+  ['a falling id of ten digits', [{ id: 1_772_000_002 }, { id: 1_772_000_001 }], null],
+  ['a falling date beside a rising number', [2, 1].map((n) => ({ at: day(n), order: 1_772_000_009 - n })), 'at'],
+  ['a falling date beside a rising one', [2, 1].map((n) => ({ born: day(n), at: day(5 - n) })), null],
+  ['a falling date that few records have', [{}, {}, {}, ...at(day(2), day(1))], null],
+])('the field that runs backwards in %s', (_, records, field) => {
+  const direction = new Direction(['id']);
+  for (const record of records) direction.add(readJson(JSON.stringify(record)) as JsonObject);
+  expect(direction.findFallingField()).toBe(field);
+});
