@@ -26,7 +26,7 @@ export async function keptConnection(url: string): Promise<RawClient> {
 }
 
 export const pushHead = (bytes: number) =>
-  `POST ${PUSH} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: ${bytes}\r\n`;
+  `POST ${PUSH} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: ${bytes}\r\n`;
 
 /** A request that is in the middle of its body, and what sends the rest. */
 export async function slowPush(url: string): Promise<{ client: RawClient; finish: () => void }> {
