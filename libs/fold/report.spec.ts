@@ -1,5 +1,4 @@
 import { eventReducer } from './reducers/event-reducer.ts';
-import { FoldOperator } from './operator/fold-operator.ts';
 import { readWatermark } from './read/documents.ts';
 import type { Reducer } from './reducers/reducer.ts';
 import { Rig, anEvent, settle } from './testing/rig.ts';
@@ -62,26 +61,18 @@ describe('a declaration that changed without a higher revision', () => {
   async function folded(rig: Rig, reducer: Reducer): Promise<readonly string[]> {
     const worker = rig.worker({ reducers: [reducer], sweepMs: 60_000 });
     await settle(worker);
-    return worker.status().mismatches.map((text) => /^the declaration of domain "(.*?)" changed/.exec(text)![1]!);
+    return worker.status().mismatches.map((text) => /^the declaration of domain "(.*?)" has changed/.exec(text)![1]!);
   }
 
-  it('FLD-7: is noticed by each worker until the documents are rebuilt', async () => {
+  it('FLD-7: is reported only where ops were deleted, so that no rebuild can follow it', async () => {
     const rig = new Rig();
     await rig.append(A, anEvent('a', 1));
     await rig.announce(A);
     expect(await folded(rig, declared('old'))).toEqual([]);
-    expect(await folded(rig, declared('new'))).toEqual(['event']);
-    await rig.append(A, anEvent('b', 2));
-    await rig.announce(A);
-    expect(await folded(rig, declared('new'))).toEqual(['event']);
-    expect(await folded(rig, declared('old'))).toEqual(['event']);
-
-    const reducers = [declared('new')];
-    const worker = rig.worker({ reducers });
-    await new FoldOperator({ ...rig, worker, reducers, clock: rig.time }).rebuild(A);
-    for (let tick = 0; tick < 10; tick++) await worker.tick();
-    expect(worker.status().mismatches).toEqual([]);
+    expect([await folded(rig, declared('new')), (await rig.views.mark(A))!.epoch]).toEqual([[], 2]);
+    await rig.opStore.erase(A);
     expect(await folded(rig, declared('new'))).toEqual([]);
+    expect(await folded(rig, declared('old'))).toEqual(['event']);
   });
 
   it('FLD-7: is not reported with a higher revision, or for the built-in reducer', async () => {

@@ -32,12 +32,6 @@ test('FLD-5: workers share the shards fairly, those that come later too, and the
   expect(shares(rig)).toEqual(new Map([['worker-0', 4], ['worker-1', 4]])); // prettier-ignore
   for (const { feed } of [first, second]) expect(feed.share()).toEqual({ parts: 8, held: 4 });
   expect(second.leases).toContain('stolen');
-  expect(
-    first.feed
-      .owners?.()
-      ?.map((owner) => owner.split('/')[0])
-      .sort(),
-  ).toEqual(['worker-0', 'worker-1']);
   const listed = (await first.feed.leases?.())?.filter(({ kind }) => kind === 'shard');
   expect(listed?.map(({ name }) => name)).toEqual([...rig.streams.shards.keys()]);
   expect(listed?.filter(({ owner }) => owner?.startsWith('worker-1/'))).toHaveLength(4);

@@ -98,7 +98,7 @@ class World extends Rig {
   /** What readers of the documents see, by id. */
   async shown(kind: string, prefix: string): Promise<Map<string, object>> {
     const { documents } = JSON.parse(
-      (await findDocuments(this.views, S, kind, null, 1000, [], undefined, '', true)).text,
+      (await findDocuments(this.views, S, kind, null, 1000, [], undefined, '', 'paused')).text,
     ) as {
       documents: { id: string; fields: object }[];
     };

@@ -285,12 +285,12 @@ describe('a worker whose reducers are outdated', () => {
   it('FLD-7: reports which reducers it lacks, also for idle streams', async () => {
     const rig = await folded(3, 2);
     const old = rig.worker({ reducers: [revised(1)], sweepMs: 60_000 });
-    expect(old.status().lacking).toEqual(new Map());
+    expect(old.status().mismatches).toEqual([]);
     await old.tick();
-    expect(old.status().lacking).toEqual(new Map([['event', 2]]));
+    expect(old.status().mismatches).toEqual([expect.stringMatching(/does not have \(event 2\): set FOLD_REDUCERS/)]);
     const same = rig.worker({ reducers: [revised(2)], sweepMs: 60_000 });
     await same.tick();
-    expect(same.status().lacking).toEqual(new Map());
+    expect(same.status().mismatches).toEqual([]);
   });
 
   it('FLD-5: that was paused in the old epoch changes nothing that readers see after a switch', async () => {
@@ -368,9 +368,9 @@ describe('a rebuild started by an operator', () => {
 
   it('FLD-7: is continued by a worker that starts later, without any change from the feed', async () => {
     const rig = await folded(9, 0);
-    const noWorker = { look: async () => {}, review() {}, status: () => rig.worker().status() };
+    const noWorker = { look: async () => {}, review() {}, status: () => rig.worker().status(), findKeepers: () => [] };
     const operator = new FoldOperator({
-      worker: { ...noWorker, partitions: rig.worker().partitions },
+      worker: { ...noWorker, partitions: rig.worker().partitions, code: rig.worker().code },
       opStore: rig.opStore,
       views: rig.views,
       reducers: [eventReducer],
@@ -386,7 +386,7 @@ describe('a rebuild started by an operator', () => {
     const rig = await folded(3, 1);
     const worker = rig.worker({ reducers: [revised(1)] });
     await expect(operatorOf(rig, worker, [revised(1)]).rebuild('unknown')).rejects.toMatchObject({ code: 'not_found' });
-    await expect(operatorOf(rig, worker, [revised(0)]).rebuild(A)).rejects.toThrow('other reducer revisions');
+    await expect(operatorOf(rig, worker, [revised(0)]).rebuild(A)).rejects.toThrow('other reducers');
     const operator = operatorOf(rig, worker, [revised(1)]);
     await operator.rebuild(A);
     await expect(operator.rebuild(A)).rejects.toThrow('already being rebuilt');
@@ -398,7 +398,12 @@ describe('a rebuild started by an operator', () => {
     await settle(worker);
     await rig.opStore.erase('0.b');
     await expect(operator.rebuild('0.b')).rejects.toMatchObject({ code: 'conflict' });
-    expect(await operator.rebuildAll(null, 10)).toEqual({ streams: [], next: null });
+    const skipped = [A, '0.b'].map((stream) => ({
+      stream,
+      reason: expect.stringContaining('ops were removed'),
+      running: false,
+    }));
+    expect(await operator.rebuildAll(null, 10)).toEqual({ streams: [], skipped, next: null });
   });
 
   it('FLD-7: of all streams starts where it can, and returns how many', async () => {
@@ -411,8 +416,9 @@ describe('a rebuild started by an operator', () => {
     await settle(worker);
     const operator = operatorOf(rig, worker, [revised(1)]);
     await operator.rebuild('0.b');
-    expect(await operator.rebuildAll(null, 2)).toEqual({ streams: [A], next: '0.b' });
-    expect(await operator.rebuildAll('0.b', 2)).toEqual({ streams: ['0.c'], next: null });
+    const skipped = [{ stream: '0.b', reason: 'stream "0.b" is already being rebuilt', running: true }];
+    expect(await operator.rebuildAll(null, 2)).toEqual({ streams: [A], skipped, next: '0.b' });
+    expect(await operator.rebuildAll('0.b', 2)).toEqual({ streams: ['0.c'], skipped: [], next: null });
     await settle(worker);
     await ticks(worker, 30);
     for (const stream of [A, '0.b', '0.c']) expect((await rig.views.mark(stream))?.epoch).toBe(2);

@@ -43,7 +43,6 @@ async function readState(
   } catch (error) {
     const { code, message: reason } = asFault(error);
     if (code === 'conflict') return { state: 'refused', reason };
-    if (code === 'deadline') return { state: 'awaited', reason };
     throw error;
   }
   const reason = mark && totals.kinds.describeOutdated(stream, kind, mark);

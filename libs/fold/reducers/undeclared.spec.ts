@@ -131,7 +131,7 @@ test('FLD-7: a view from before has its documents after a rebuild beside it', as
   await rig.announce(S);
   for (let tick = 0; tick < 3; tick++) await before.tick();
   expect(await fieldsOf(rig, 'later', 'events')).toBeNull();
-  expect(before.status().lacking).toEqual(new Map([['*', 0]]));
+  expect(before.status().mismatches).toEqual([expect.stringContaining('does not have (* 0)')]);
 });
 
 test('FLD-7, FLD-8: a view from before follows the log as before while its rebuild runs, however slow that is', async () => {

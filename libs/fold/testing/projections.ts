@@ -1,7 +1,10 @@
 import type { Fault } from '@tidemark/kernel';
+import { MemoryRoster } from '@tidemark/views/testing';
 import { FoldOperator } from '../operator/fold-operator.ts';
 import type { Change, Projection } from '../projections/projection.ts';
 import { findDocument, findDocuments } from '../read/documents.ts';
+import type { Tolerance } from '../read/kind-checks.ts';
+import type { Reducer } from '../reducers/reducer.ts';
 import { checkedReducers } from '../reducers/load.ts';
 import { withBuiltIn } from '../reducers/undeclared.ts';
 import type { FoldWorker, FoldWorkerOptions } from '../worker/fold-worker.ts';
@@ -34,6 +37,20 @@ export const LENGTH: Projection<number, Change<string>> = {
   fold: (state, { data }, key) => (state ?? 0) + (String(data.after?.length) === key ? 1 : -1) || null,
 };
 
+/** Keeps the last entry of each account, after `mark`. It throws at `!`. */
+export const lastEntry = (mark: string, domain = 'event'): Reducer => ({
+  domain,
+  revision: 1,
+  reduce({ seq, op }) {
+    const { account, add } = JSON.parse(op.value!);
+    if (add === '!') throw new RangeError('no such entry');
+    const cell = { kind: 'last', id: account, field: 'body', shape: 'register', member: '' } as const;
+    const version = { rank: 0n, lamport: op.lamport, site: 0n, seq };
+    const change = { ...cell, effect: 'register', rule: 'higher', value: `"${mark}${add}"`, version } as const;
+    return { kind: 'folded', changes: [change] };
+  },
+});
+
 export const STREAM = '0.events';
 
 /** A worker with its module, and what its readers and operators call. */
@@ -44,6 +61,8 @@ export interface Deployed {
   rest(): Promise<void>;
   /** Returns the body, null for a 404, or the code and message of the fault. */
   read(kind: string, id: string, stream?: string): Promise<unknown>;
+  /** Like `read`, but returns the body with the watermark and the warning. */
+  inspect(kind: string, id: string, tolerance?: Tolerance): Promise<unknown>;
   list(kind: string, options?: ListOptions): Promise<unknown>;
 }
 
@@ -56,6 +75,8 @@ interface ListOptions {
 /** The table `events` with a total that counts them, and workers whose modules a test chooses. */
 export class ProjectionRig extends Rig {
   readonly tables = new MemoryTables();
+  readonly roster = new MemoryRoster(this.time);
+  readonly living = new Map<string, Deployed>();
   #sent = 0;
 
   constructor() {
@@ -84,12 +105,43 @@ export class ProjectionRig extends Rig {
           (found) => found && JSON.parse(found.text).fields.body,
           describe,
         ),
-      list: (kind, { after = null, prefix, skip } = {}) =>
-        findDocuments(views, STREAM, kind, after, 100, [], worker.totals, prefix, skip).then(({ text }) => {
-          const { documents, next, failed } = JSON.parse(text);
-          return { ids: documents.map(({ id }: { id: string }) => id), next, failed };
+      inspect: (kind, id, tolerance) =>
+        findDocument(views, STREAM, kind, id, worker.totals, tolerance).then((found) => {
+          const { fields, folded_through: through } = JSON.parse(found!.text);
+          return { body: fields.body, through, warning: found!.warning };
         }, describe),
+      list: (kind, { after = null, prefix, skip } = {}) =>
+        findDocuments(views, STREAM, kind, after, 100, [], worker.totals, prefix, skip ? 'paused' : 'none').then(
+          ({ text }) => {
+            const { documents, next, failed } = JSON.parse(text);
+            return { ids: documents.map(({ id }: { id: string }) => id), next, failed };
+          },
+          describe,
+        ),
     };
+  }
+
+  /** Deploys a worker that is in the roster until it is stopped. */
+  start(workerId: string, module: object, digests: string, options: Partial<FoldWorkerOptions> = {}): Deployed {
+    const membership = { roster: this.roster, workerId, leaseMs: 1e9, divides: false };
+    const deployed = this.deploy(module, digests, { membership, sweepMs: 1e9, ...options });
+    this.living.set(workerId, deployed);
+    return deployed;
+  }
+
+  async stop(workerId: string): Promise<void> {
+    this.living.delete(workerId);
+    await this.roster.leave(workerId);
+  }
+
+  /** Lets the started workers take turns for long enough to end all their work. */
+  async run(): Promise<void> {
+    for (let round = 0; round < 20; round++) for (const { worker } of this.living.values()) await worker.tick();
+  }
+
+  /** The numbers of the shown epoch and of the build. */
+  async epochsOf(stream = STREAM): Promise<(number | undefined)[]> {
+    return [(await this.views.mark(stream))?.epoch, (await this.views.build(stream))?.epoch];
   }
 
   /** `a1` adds `1` to the account `a`, and `a` closes it. An empty entry has no account. */

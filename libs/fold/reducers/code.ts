@@ -1,0 +1,98 @@
+/**
+ * Says which living workers have the code of an epoch (PRJ-4).
+ *
+ * Code is a set of parts, which are revisions and digests. A worker runs an epoch if it has all parts of the epoch.
+ * Workers publish theirs in the roster. The roster only decides when a build is shown or dropped, and never what is
+ * folded into an epoch, so a wrong one costs a rebuild but gives no wrong result.
+ */
+import type { StoredMark } from '@tidemark/views';
+import { NO_PROJECTIONS, type Projections } from '../projections/projections.ts';
+import { digestsIn } from './edits.ts';
+import type { Reducer } from './reducer.ts';
+
+export interface CodeOptions {
+  readonly reducers: readonly Reducer[];
+  readonly projections?: Projections | undefined;
+  /** The digests that 0.13.0 gave to this code. They left out packages, and the files that the module reads. */
+  readonly earlierDigests?: readonly string[] | undefined;
+}
+
+/** A living worker with other code. */
+export interface Rival {
+  readonly worker: string;
+  /** Null if its code is unknown. It then counts as running every epoch that this worker does not run. */
+  readonly parts: readonly string[] | null;
+}
+
+/** Stands for the other workers while the roster cannot be read. */
+export const UNKNOWN_RIVALS: readonly Rival[] = [{ worker: 'unknown', parts: null }];
+
+type Epoch = Pick<StoredMark, 'revisions' | 'notes'>;
+
+export class Code {
+  readonly reducers: readonly Reducer[];
+  readonly parts: readonly string[];
+  /** A worker without FOLD_REDUCERS replaces no epoch of a module, because the setting may have been forgotten. */
+  readonly hasModule: boolean;
+  readonly rivals: () => readonly Rival[];
+  readonly #earlierDigests: readonly string[];
+
+  constructor(options: CodeOptions, rivals: () => readonly Rival[] = () => []) {
+    const { reducers, projections = NO_PROJECTIONS, earlierDigests = [] } = options;
+    const ofReducers = reducers.flatMap(({ digest = '', sameDigests = [] }) => [digest, ...sameDigests]);
+    const digests = [...new Set([...projections.digests, ...ofReducers])].filter((digest) => digest !== '');
+    const revisions = [
+      ...reducers.map(({ domain, revision }) => reducerPart(domain, revision)),
+      ...projections.all.map(({ kind, revision }) => projectionPart(kind, revision)),
+    ];
+    this.reducers = reducers;
+    this.parts = [...digests, ...revisions].sort();
+    this.hasModule = digests.length > 0;
+    this.rivals = rivals;
+    this.#earlierDigests = earlierDigests;
+  }
+
+  runs(epoch: Epoch): boolean {
+    return hasAll(this.parts, epoch);
+  }
+
+  /** Whether this worker does not run the epoch only because 0.13.0 has computed its digest. */
+  inherits(epoch: Epoch): boolean {
+    return !this.runs(epoch) && hasAll([...this.parts, ...this.#earlierDigests], epoch);
+  }
+
+  /** Returns the rivals that run the epoch, and would not run `next` in its place. */
+  keepersOf(epoch: Epoch, next?: Epoch): Rival[] {
+    const runs = ({ parts }: Rival, which: Epoch): boolean => (parts ? hasAll(parts, which) : !this.runs(which));
+    return this.rivals().filter((rival) => runs(rival, epoch) && !(next && runs(rival, next)));
+  }
+
+  isKept(epoch: Epoch, next?: Epoch): boolean {
+    return this.keepersOf(epoch, next).length > 0;
+  }
+
+  /** Whether only other workers should fold the epoch. */
+  leaves(epoch: Epoch): boolean {
+    return this.isKept(epoch) && !this.runs(epoch);
+  }
+}
+
+export const NO_CODE = new Code({ reducers: [] });
+
+/** Whether two epochs need the same parts. */
+export const haveSameCode = (a: Epoch, b: Epoch): boolean => hasAll(partsOf(a), b) && hasAll(partsOf(b), a);
+
+const hasAll = (parts: readonly string[], epoch: Epoch): boolean =>
+  partsOf(epoch).every((part) => parts.includes(part));
+
+function partsOf({ revisions: { reducers, projections }, notes }: Epoch): string[] {
+  const parts: string[] = [];
+  for (const [domain, revision] of reducers) parts.push(reducerPart(domain, revision), ...digestsIn(notes, domain));
+  for (const [kind, revision] of projections?.kinds ?? []) parts.push(projectionPart(kind, revision));
+  if (projections?.kinds.size) parts.push(projections.digest);
+  return parts.filter((part) => part !== '');
+}
+
+const reducerPart = (domain: string, revision: number): string => `${domain} ${revision}`;
+
+const projectionPart = (kind: string, revision: number): string => `${kind}@${revision}`;
