@@ -5,7 +5,7 @@ import type { Op } from '@tidemark/wire';
 /** Turns the ops of one domain into changes. It must give the same result for the same op, whatever came before. */
 export interface UserReducer {
   readonly domain: string;
-  /** Must be raised whenever the result for some op changes. */
+  /** Where retention has deleted ops, it must be raised whenever the result for some op changes. */
   readonly revision: number;
   /** Kinds of documents that other domains must not write. A name that ends in `*` matches a prefix. */
   readonly kinds?: readonly string[];

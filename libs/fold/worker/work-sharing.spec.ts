@@ -267,7 +267,7 @@ describe('FLD-3: beside many idle streams', () => {
     for (const stream of IDLE) await rig.views.saveMark(stream, 1, watermark, 0, REVISIONS);
   });
 
-  it('the pass and the sweep make two calls for a page, and a list three', async () => {
+  it('the pass and the sweep make two calls for a page, and a list four', async () => {
     const { worker } = await start('a', { ...stores(), sweepMs: 600_000 });
     await pass(2000, 100);
     const ofPass = range(1, 3).flatMap(() => ['streams', 'marksOf']);
@@ -277,7 +277,7 @@ describe('FLD-3: beside many idle streams', () => {
     expect(calls.splice(0).sort()).toEqual([...atStart, ...ofPass, ...ofSweep].sort());
     const operator = new FoldOperator({ ...stores(), worker, reducers: [eventReducer], clock: rig.time });
     expect((await operator.streams(null, 100)).streams).toHaveLength(100);
-    expect(calls).toEqual(['marks', 'heads', 'parkedCounts']);
+    expect(calls).toEqual(['marks', 'heads', 'parkedCounts', 'ends']);
   });
 
   it('neither a change nor a reader waits for the pass, which finds what came before the start', async () => {

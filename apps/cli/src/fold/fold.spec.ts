@@ -1,14 +1,21 @@
 import { json, listenPlainly } from '@tidemark/service-kit/plain';
 import { printedBy } from '../testing/printed.ts';
 
-test('fold remove fails for a kind that no stream has', async () => {
-  const server = await listenPlainly({ host: '127.0.0.1', port: 0 }, async () =>
-    json('{"removed":0,"kept":0,"next":null}'),
-  );
-  const { code, stdout, stderr } = await printedBy(['fold', 'remove', 'vists', '--fold', server.url]).finally(() =>
-    server.close(),
-  );
-  expect(code).toBeGreaterThan(0);
-  expect(stdout + stderr).toMatch(/nothing was removed, because no stream has this projection/);
-  expect(stdout + stderr).not.toContain('1 removed');
+async function run(args: string[], response: object) {
+  const server = await listenPlainly({ host: '127.0.0.1', port: 0 }, async () => json(JSON.stringify(response)));
+  return printedBy(['fold', ...args, '--fold', server.url]).finally(() => server.close());
+}
+
+test('fold remove succeeds for a kind that a rebuild has dropped, and says that no stream has it', async () => {
+  const { code, stdout } = await run(['remove', 'visits'], { removed: 0, kept: 0, next: null });
+  expect([code, stdout]).toEqual([0, expect.stringContaining('no stream has its states')]);
+});
+
+test.each([
+  ['cannot be rebuilt', false, 1],
+  ['is already being rebuilt', true, 0],
+])('fold rebuild --all names a stream that %s', async (why, running, expected) => {
+  const skipped = [{ stream: '0.a', reason: `stream "0.a" ${why}`, running }];
+  const { code, stderr } = await run(['rebuild', '--all'], { streams: 0, skipped, next: null });
+  expect([code, stderr]).toEqual([expected, expect.stringContaining(`not begun: stream "0.a" ${why}`)]);
 });
