@@ -17,6 +17,10 @@ test.each([
   [{ only: 'guide' }, { guide: true, faults: false, releases: [] }],
   [{ only: 'faults' }, { guide: false, faults: true, releases: [] }],
   [{ release: LAST_RELEASE }, { faults: true, releases: [LAST_RELEASE] }],
+  [
+    { only: 'module', preset: 'aws' },
+    { faults: false, module: true, releases: [] },
+  ],
   [{ only: 'release' }, { faults: false, releases: [LAST_RELEASE] }],
 ])('%j runs %j', (values, parts) => {
   expect(readArguments(values)).toMatchObject(parts);
@@ -24,7 +28,7 @@ test.each([
 
 test.each([
   [{ preset: 'dev,gcp' }, '--preset: expected one of dev, postgres, aws'],
-  [{ only: 'updates' }, '--only: expected one of guide, faults, release'],
+  [{ only: 'updates' }, '--only: expected one of guide, faults, module, release'],
   [{ release: SECOND_RELEASE }, `--release: expected ${LAST_RELEASE}, the only release that can run beside this build`],
   [{ only: 'faults', release: LAST_RELEASE }, '--release: has no effect with --only faults'],
   [{ only: 'guide', preset: 'aws' }, '--preset: has no effect with --only guide'],

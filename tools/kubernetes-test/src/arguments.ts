@@ -4,7 +4,8 @@ import type { Preset } from './installation.ts';
 export const usage = `npm run test:kubernetes [-- options]     the chart on the cluster that KUBECONFIG names, with faults under load
 
   --preset NAME         dev, postgres or aws, or several with commas; default: all, one after the other
-  --only PART           guide (its first steps), faults, or release (updates from a release and back); default: all
+  --only PART           guide (its first steps), faults, module (an edit and its rollback, not with dev), or release
+                        (updates from a release and back); default: all
   --release COMMIT      the release for these updates: only the previous one, ${LAST_RELEASE}, which is the default
   --updates N           rolling updates of all services among the faults; default 20
   --measure             with postgres, also the CPU and memory for 1,000 events/s
@@ -25,15 +26,21 @@ export interface Arguments {
   readonly measure: boolean;
   readonly guide: boolean;
   readonly faults: boolean;
+  readonly module: boolean;
   /** The releases from which to update, and to which to go back. */
   readonly releases: readonly Release[];
   readonly loadImage: string | null;
 }
 
 const PRESETS: readonly Preset[] = ['dev', 'postgres', 'aws'];
-const PARTS = ['guide', 'faults', 'release'] as const;
+const PARTS = ['guide', 'faults', 'module', 'release'] as const;
 /** The parts on which an option has an effect. */
-const READ_BY = { preset: ['faults', 'release'], release: ['release'], updates: ['faults'], measure: ['faults'] };
+const READ_BY = {
+  preset: ['faults', 'module', 'release'],
+  release: ['release'],
+  updates: ['faults'],
+  measure: ['faults'],
+};
 
 /** The arguments, or what is wrong with them. */
 export function readArguments(values: Readonly<Record<string, string | boolean | undefined>>): Arguments | string {
@@ -58,6 +65,7 @@ export function readArguments(values: Readonly<Record<string, string | boolean |
     measure: measure === true,
     guide: parts.includes('guide'),
     faults: parts.includes('faults'),
+    module: parts.includes('module'),
     releases: parts.includes('release') ? releases : [],
     loadImage: loadImage as string | null,
   };

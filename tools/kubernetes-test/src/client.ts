@@ -14,6 +14,7 @@ import {
   readView,
 } from '@tidemark/tools-compose-test/load';
 import { Recorder, type Traffic } from './recorder.ts';
+import { STREAM, StateReader } from './state-reader.ts';
 
 /** What the client inside the cluster does when a line on its standard input says so, and what it answers. */
 export interface CommandResults {
@@ -23,6 +24,10 @@ export interface CommandResults {
   measure: { readonly events: number; readonly seconds: number };
   /** Begins to post, push and read, and goes on. */
   start: { readonly ok: true };
+  /** Begins to read the state of the projection too. */
+  readStates: { readonly ok: true };
+  /** The rules of the states that were read so far, and the number of those reads. */
+  rules: { readonly rules: readonly number[]; readonly reads: number };
   /** Waits until every writer is answered, and every reader gets ops. Names those for whom it does not happen. */
   moves: { readonly stuck: readonly string[] };
   /** What happened since the last report, or since the start. */
@@ -62,6 +67,9 @@ class Client {
   readonly #outside: Outside;
   readonly #load: Load;
   readonly #readers: Reader[] = [];
+  readonly #states = new StateReader();
+  readonly #statesEnd = new AbortController();
+  #readingStates: Promise<void> = Promise.resolve();
   #running: Promise<unknown> = Promise.resolve();
 
   constructor(urls: Readonly<Record<'relay' | 'ingest' | 'fold', string>>, demo: Demo, pace: keyof typeof PACES) {
@@ -116,6 +124,15 @@ class Client {
     return Promise.resolve({ ok: true });
   }
 
+  readStates(): Promise<CommandResults['readStates']> {
+    this.#readingStates = this.#states.run(this.#urls.fold, this.#recorder.around(fetch), this.#statesEnd.signal);
+    return Promise.resolve({ ok: true });
+  }
+
+  rules(): Promise<CommandResults['rules']> {
+    return Promise.resolve({ rules: this.#states.rules, reads: this.#states.count });
+  }
+
   async #follow({ stream, way, opIds }: Reader): Promise<void> {
     const signal = this.#stop.signal;
     for await (const { ops } of this.#outside.clients.relay[way](stream, 0n, { signal }))
@@ -143,10 +160,13 @@ class Client {
     await Promise.race([this.#running, this.#load.reached(Infinity)]);
     await intakeDone(this.#outside);
     await folded(this.#outside, this.#ledger);
+    this.#statesEnd.abort();
+    await this.#readingStates;
     const violations = [...this.#load.problems];
     for (const stream of this.#ledger.streams) {
       const log = await readLog(this.#outside, stream);
       violations.push(...this.#ledger.violations(stream, log, await readView(this.#outside, stream)));
+      if (stream === STREAM) violations.push(...this.#states.findViolations(log.map(({ targetId }) => targetId)));
       for (const reader of this.#readers.filter((one) => one.stream === stream))
         violations.push(...(await astray(reader, log)));
     }

@@ -78,11 +78,19 @@ export class Installation {
 
   /** Runs `helm upgrade` with the values of the last `install` and further options. It does not wait for the pods. */
   async upgrade(...options: readonly string[]): Promise<void> {
+    await this.#helm('upgrade', '--install', 'tidemark', CHART, ...this.#values, ...options);
+  }
+
+  /** Runs `helm rollback`. It does not wait for the pods. */
+  async rollBack(): Promise<void> {
+    await this.#helm('rollback', 'tidemark');
+  }
+
+  async #helm(...args: readonly string[]): Promise<void> {
     const { env, namespace } = this.cluster;
     const helm = await findProgram('helm', env);
     if ('kind' in helm) throw new Error(helm.reason);
-    const install = ['upgrade', '--install', 'tidemark', CHART, '--namespace', namespace];
-    await run(helm.file, [...install, ...this.#values, ...options], { env });
+    await run(helm.file, [...args, '--namespace', namespace], { env });
   }
 
   /** Installs an overlay without Helm, as the documentation says. */

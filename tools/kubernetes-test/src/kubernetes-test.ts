@@ -6,6 +6,7 @@
 // - an upgrade that forgets the table files, refused and then forced (`postgres`): none.
 // - an upgrade with an invalid table file, refused, and then a deleted pod of ingest (`postgres`): none.
 // - upgrades that add a table and void one of its events, before an invoice (`postgres`): none.
+// - an upgrade to an edited module, and its rollback (`postgres`, `aws`): none. Each read of a state must be right.
 // - a pod is killed or runs out of memory: those on its connections, and repeats whose ids it still claims.
 // - Postgres restarts, the NATS leader is killed, DNS stops for 20 s: all, but no service may restart.
 //
@@ -34,6 +35,7 @@ import {
 import { type Release, requireRelease, run } from '@tidemark/tools-services';
 import type { Arguments } from './arguments.ts';
 import { Cluster, TIDEMARK, gone, usageIn } from './cluster.ts';
+import { RULES_SHOWN, editAndRollBack, installWithModule } from './edited-module.ts';
 import {
   type Fault,
   dnsAway,
@@ -82,11 +84,14 @@ interface Trial {
   inspect?(cluster: Cluster): Promise<string[]>;
   readonly faults: readonly Fault[];
   readonly measured: boolean;
+  /** If set, a state is read throughout, and must show these rules. */
+  readonly rules?: readonly number[];
 }
 
 function trialsOf(args: Arguments): Trial[] {
   const rollouts = args.releases.flatMap((release) => args.presets.map((preset) => thereAndBack(release, preset)));
-  return [...(args.faults ? withFaults(args) : []), ...rollouts];
+  const edits = args.module ? args.presets.filter((preset) => preset !== 'dev').map(withModule) : [];
+  return [...(args.faults ? withFaults(args) : []), ...edits, ...rollouts];
 }
 
 function withFaults({ presets, updates, measure }: Arguments): Trial[] {
@@ -109,6 +114,17 @@ function withFaults({ presets, updates, measure }: Arguments): Trial[] {
     faults: faults[preset],
     measured: measure && preset === 'postgres',
   }));
+}
+
+function withModule(preset: Preset): Trial {
+  return {
+    name: `module-${preset}`,
+    stores: preset,
+    install: (system) => installWithModule(system, TAG),
+    faults: editAndRollBack(TAG),
+    measured: false,
+    rules: RULES_SHOWN,
+  };
 }
 
 /** From a release to this version and back, as docs/operating/upgrading.md says. */
@@ -195,7 +211,7 @@ async function makeReleased(release: Release, args: Arguments, hands: Hands, { e
 
 /** Installs a system, lets it suffer under load, and resolves to the promises that it broke. */
 async function stand(
-  { name, stores, install, inspect, faults, measured }: Trial,
+  { name, stores, install, inspect, faults, measured, rules }: Trial,
   program: string,
   hands: KubernetesHands,
   { engine, guardian, step }: Bench,
@@ -233,11 +249,17 @@ async function stand(
     if (inspect) judge(await inspect(cluster));
     if (measured) await measureUsage(cluster, client, step);
     await client.ask('start');
+    if (rules) await client.ask('readStates');
     for (const fault of faults) judge(await inTime(fault.name, injectFault(fault, system, client, step)));
     step('waiting until all is folded, and reading it back');
     const { accepted, violations, failures } = await inTime('folding', client.ask('finish'));
     step(`${accepted} events and ops were accepted`);
     judge([...violations, ...inexcusable(faults.at(-1) ?? update, failures)]);
+    if (rules) {
+      const seen = await client.ask('rules');
+      step(`${seen.reads} reads of the state were compared with the log`);
+      judge(seen.rules.join() === rules.join() ? [] : [`expected the rules ${rules.join()}, not ${seen.rules.join()}`]);
+    }
     client.end();
   } catch (error) {
     if (hands.stop.aborted) throw error;
