@@ -1,7 +1,7 @@
 import type { ComponentChildren as Children } from 'preact';
 import { useMemo, useRef } from 'preact/hooks';
 import { partitionNames } from '@tidemark/wire/partitions';
-import type { ParkedOps, Watermark } from '@tidemark/wire/responses';
+import type { BuildProgress, ParkedOps, Watermark } from '@tidemark/wire/responses';
 import { get, path, type Read } from './api.ts';
 import { progressOf } from './log.ts';
 import { topicOf } from './names.ts';
@@ -81,8 +81,15 @@ function problemsOf(
       </>,
     );
   if (mark.holes.length > 0) problems.push(`The watermark waits at ${counted(mark.holes.length, 'hole')} in the log.`);
-  if (mark.build !== null) problems.push('The stream is being rebuilt. Until then you see the former documents.');
+  if (mark.build !== null) problems.push(`${describeBuild(mark.build)} Until then you see the former documents.`);
   return problems;
+}
+
+function describeBuild({ lacking_ops: lacking, code_only: isForCode }: Read<BuildProgress>): string {
+  if (lacking) return `A rebuild is held back, because it lacks ${counted(lacking, 'op')}: see tidemark doctor.`;
+  if (!isForCode) return 'The stream is being rebuilt.';
+  const end = 'That ends when it has caught up, and no fold-worker has the earlier code.';
+  return `The stream is being rebuilt for changed code. ${end}`;
 }
 
 function Partitions({ stream, folded_through, partitions = [], lag_ops }: Progress & Read<Watermark>) {

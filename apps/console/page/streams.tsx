@@ -38,7 +38,9 @@ function State(row: StreamRow) {
       </a>
     )),
     notFolded > 0n && <Badge tone="warn">{count(notFolded)} without a reducer</Badge>,
-    build !== null && <Badge tone="warn">rebuilding</Badge>,
+    build !== null && (
+      <Badge tone="warn">{build.waits_for?.length ? 'waits for earlier workers to stop' : 'rebuilding'}</Badge>
+    ),
     lag > 0n && holeMs === null && <Badge tone="warn">behind</Badge>,
   ].filter(Boolean);
   return <div class="states">{badges.length > 0 ? badges : <Badge tone="good">caught up</Badge>}</div>;

@@ -78,9 +78,8 @@ function listLastStep(warning: Warning, all: readonly Warning[], { tenant, table
   const ofRejects = all.filter(({ cause }) => cause === 'rejects' || cause === 'deleted-rejects');
   if (!isRecoverable(warning) || total !== undefined || ofRejects.length > 1) return [];
   const command = shellCommand(['erase', streamName(tenant, rejectsTable(table))], {});
-  return [
-    `last, print them again, and if none is left to import, delete all rejects, which ends this notice: ${command}`,
-  ];
+  const when = 'once you have imported all that you want, including any that have arrived meanwhile';
+  return [`${when}, delete the rejects, which ends this notice: ${command}`];
 }
 
 async function* findWarnings(get: Getters, subject: Subject): AsyncGenerator<Warning> {

@@ -3,23 +3,23 @@ import { shows, textsOf } from './page-steps.ts';
 import { checkWidths, signToken, UsageSite } from './usage-site.ts';
 
 const MODULE = `export default { projections: [{
-  kind: 'order', revision: 0, table: 'sales',
+  kind: 'order', table: 'sales',
   key: ({ data }) => data.order.toLowerCase(),
   fold(state, { data }) {
     if (data.quantity < 0) throw new Error('<b>a negative quantity</b>');
     return { items: (state?.items ?? 0) + data.quantity };
   },
 }, {
-  kind: 'account', revision: 0, table: 'entries',
+  kind: 'account', table: 'entries',
   key: ({ data }) => data.account,
   fold(state, { data }) {
     if (data.add === 'much') throw new Error('no amount');
     return { sum: (state?.sum ?? 0) + data.add };
   },
 }, {
-  kind: 'a_copy', revision: 0, from: 'account', key: ({ data }) => data.key, fold: (_, { data }) => data.after,
+  kind: 'a_copy', from: 'account', key: ({ data }) => data.key, fold: (_, { data }) => data.after,
 }, {
-  kind: 'bank', revision: 0, from: 'account', key: () => 'all',
+  kind: 'bank', from: 'account', key: () => 'all',
   fold(state, { data }) {
     if (data.key === 'thief') throw new Error('no customer');
     return { sum: (state?.sum ?? 0) + data.after.sum - (data.before?.sum ?? 0) };
@@ -130,4 +130,23 @@ site.pageTest('a follower that fails by itself has its own card', async (open) =
   const page = await open(ENTRIES);
   await shows(page, '[aria-label="Failed keys"]', 'correct the projection bank');
   expect(await textsOf(page, '[aria-label="Failed keys"] h2')).toEqual(['The projection bank has 1 failure']);
+});
+
+site.pageTest('a rebuild for a change of code is shown until the earlier code has stopped', async (open) => {
+  const earlier = await site.addReplica('fold-worker', { TIDEMARK_TOKEN: undefined });
+  const [first] = site.processes(['fold-worker']);
+  await first!.stop();
+  site.write('projections.mjs', MODULE.replace("data.key === 'thief'", 'false'));
+  await site.resume('fold-worker');
+  const page = await open(ENTRIES, signToken('reader'));
+  await shows(page, '[aria-label=Projection]:has-text("account is being rebuilt")', 'follows it: a_copy, bank.');
+  await shows(page, '[aria-label=Problems]', 'no fold-worker has the earlier code');
+  await checkWidths(page, 'rebuilding');
+  await shows(await open('tables/acme'), badgesOf('entries'), 'account rebuilding');
+  await shows(await open('streams'), 'tr:has-text("acme.entries")', 'waits for earlier workers to stop');
+
+  await earlier.process.stop();
+  await page.waitForSelector('[aria-label=Projection], [aria-label="Failed keys"]', { state: 'detached' });
+  await page.click('a:has-text("Projection bank")');
+  await shows(page, '.grid tbody', 'all8');
 });

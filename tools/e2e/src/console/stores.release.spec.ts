@@ -8,7 +8,7 @@ import { confirm, downloadCsv, shows } from './page-steps.ts';
 import { signToken, UsageSite } from './usage-site.ts';
 
 const MODULE = `export default { projections: [{
-  kind: 'spent', revision: 0, table: 'calls',
+  kind: 'spent', table: 'calls',
   key: ({ data }) => data.customer,
   fold(state, { data }) {
     if (data.price < 0) throw new Error('a negative price');

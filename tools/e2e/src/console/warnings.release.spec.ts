@@ -59,7 +59,6 @@ site.pageTest('Explore warns of rejects and dead letters as the command does, an
   await site.runAdvice(table, 'ingest FILE', { file });
   await table.waitForSelector('[data-fact=Range] >> text="3.50"');
   await shows(table, '.warnings', 'not included unless imported since');
-  expect((await site.runAdvice(table, 'table rejects')).stdout).toBe('');
   await site.runAdvice(table, 'erase acme.hooks_rejected', { confirms: true });
   await table.waitForSelector('main:not(:has(.rejects)) .warnings li:only-child:has-text("1 dead letter")');
   expect(await textsOf(table, '[data-fact=Range] strong')).toEqual(['3.50']);
