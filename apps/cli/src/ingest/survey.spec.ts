@@ -101,6 +101,18 @@ test.each([
   expect(await ingest(`id;n\n${rows.join('')}`, '', table)).toMatchObject(expected);
 });
 
+test('a text in JSON is refused only where the schema expects a number', async () => {
+  const content = '{"id":"a","n":"30"}\n';
+  const unordered = { ...typed(suggestType('number')), ordered: false, unordered: true };
+  expect(await ingest(content, '', unordered)).toMatchObject({
+    code: 1,
+    stderr: like(/"30" .* in quotes/),
+    stored: [],
+  });
+  expect(await ingest(content, '--accept text', unordered)).toMatchObject({ code: 0 });
+  expect(await ingest(content)).toMatchObject({ code: 0 });
+});
+
 test('--numbers chooses the amounts, and a table with rows is first advised to keep its text', async () => {
   const content = 'id,zip,n\na,10115,30\n';
   expect((await ingest(content)).stderr).toMatch(/--numbers zip,n; .*--accept text/);

@@ -13,7 +13,7 @@ interface CellCounts {
   hasCode: boolean;
 }
 
-/** Finds the numbers of one CSV file that are stored as text, which `+` would join in a fold. */
+/** Finds the numbers of one file that are stored as text, which `+` would join in a fold. */
 export class TextNumbers {
   /** The first cell that has stayed text in a column of numbers, and what is wrong with it. */
   unread: string | null = null;
@@ -56,7 +56,7 @@ export class TextNumbers {
 
   #explain(column: string, cell: string): string {
     const parsed = parseNumber(cell, this.#reading.decimal ?? 'unsure');
-    const why = 'error' in parsed ? parsed.error : 'is not read as a number';
+    const why = 'error' in parsed ? parsed.error : 'is in quotes';
     return `a projection would get ${shortened(JSON.stringify(cell), 80)} in the column ${column} as text, because it ${why}`;
   }
 }
