@@ -9,6 +9,7 @@ import {
 } from './lifetime.ts';
 import { type ColumnValue, cellsOf } from './op-columns.ts';
 import type { OpStore, SequencedOp } from './port.ts';
+import { toErasedAt } from './sql-erasures.ts';
 import { numberOf, opsBetween, type Sql, sql, type SqlDatabase } from './sql-lifetime.ts';
 import {
   type KeptId,
@@ -216,13 +217,14 @@ class SqlFiller implements LogFiller {
     ]);
   }
 
-  putStream(stream: string, _head: bigint, { version, erasedThrough, ...state }: StreamLifetime): Promise<void> {
+  putStream(stream: string, _head: bigint, lifetime: StreamLifetime, endsViews: boolean): Promise<void> {
+    const { version, erasedThrough, ...state } = lifetime;
     const statements: Sql[] = [];
     if (erasedThrough > 0n) {
-      const nowSecs = Math.floor(this.#options.clock.now() / 1000);
+      const erasedAt = toErasedAt(this.#options.clock.now(), endsViews);
       statements.push(sql`
-        INSERT INTO stream_erasures (stream_id, head, erased_at) VALUES (${stream}, ${erasedThrough}, ${nowSecs})
-        ON CONFLICT (stream_id) DO UPDATE SET head = excluded.head`);
+        INSERT INTO stream_erasures (stream_id, head, erased_at) VALUES (${stream}, ${erasedThrough}, ${erasedAt})
+        ON CONFLICT (stream_id) DO UPDATE SET head = excluded.head, erased_at = excluded.erased_at`);
     }
     if (version > 0n) {
       const segments = sql`stream_segments WHERE stream = ${numberOf(stream)}`;

@@ -81,9 +81,9 @@ export interface LogFiller {
   putSegment(stream: string, segment: Segment): Promise<void>;
   /**
    * Stores the lifetime with its own version and erasure, and removes the segments that it does not list. Only a
-   * two-phase store keeps a head above its last op and erasure.
+   * two-phase store keeps a head above its last op and erasure. `endsViews` says that folds follow that erasure.
    */
-  putStream(stream: string, head: bigint, lifetime: StreamLifetime): Promise<void>;
+  putStream(stream: string, head: bigint, lifetime: StreamLifetime, endsViews: boolean): Promise<void>;
   /** Enables the lifetime, with this store as the original. `isCut`: builds that know no cuts must refuse the log. */
   putLog(log: LogLifetime, isCut: boolean): Promise<void>;
 }

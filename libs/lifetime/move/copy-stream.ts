@@ -59,7 +59,8 @@ export async function copyStream(options: CopyOptions, stream: string, state: Mo
   if (streamLifetime.version !== had.version) await copySegments(options, stream, streamLifetime);
   if ((await digestOf(target.transfer.prefixes(stream))) !== state.prefixes)
     for await (const claims of source.transfer.prefixes(stream)) await filler.putPrefixes(stream, claims);
-  await filler.putStream(stream, head, streamLifetime);
+  const [end] = streamLifetime.erasedThrough > 0n ? await source.opStore.ends([stream]) : [];
+  await filler.putStream(stream, head, streamLifetime, end?.endsViews === true);
 }
 
 async function copyOps(

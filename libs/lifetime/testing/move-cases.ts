@@ -85,6 +85,22 @@ export const moveCases: readonly MoveCase[] = [
     },
   },
   {
+    title: 'ERA-1: folds follow the same erasures in the new log as in the old one',
+    async run(rig) {
+      await rig.from.retain({ streams: ['none'] });
+      for (const stream of ['followed', 'earlier']) await rig.from.push(2, 'op', stream);
+      await rig.from.log.erase('followed');
+      // This leaves the same record as an erasure before 0.14.0.
+      await rig.from.parts.lifetime.eraseThrough('earlier', 2n);
+      await rig.move();
+      const { opStore } = await rig.target();
+      expect(await opStore.ends(['followed', 'earlier'])).toEqual([
+        { stream: 'followed', head: 2n, erasedThrough: 2n, endsViews: true },
+        { stream: 'earlier', head: 2n, erasedThrough: 2n },
+      ]);
+    },
+  },
+  {
     title: 'CPY-1: timelines come along, and the new log recognises its own copies',
     async run(rig) {
       await rig.from.retain({ streams: ['none'] });

@@ -20,6 +20,7 @@ import {
   toClaim,
   toSeq,
   TRUNCATED_THROUGH,
+  VIEWS_ERASED_THROUGH,
 } from './op-row.ts';
 import { assertStorable, registryKey } from './replicas.ts';
 import { deleteOps, type StreamEraseOptions, raise } from './streams.ts';
@@ -153,11 +154,12 @@ export class DynamoFiller implements LogFiller {
   }
 
   /** The lifetime comes last, because it tells the next run what is done. */
-  async putStream(stream: string, head: bigint, state: StreamLifetime): Promise<void> {
+  async putStream(stream: string, head: bigint, state: StreamLifetime, endsViews: boolean): Promise<void> {
     const { erasedThrough, ruleDeletedThrough, floor, listed, version } = state;
     await this.#label();
     if (head > 0n) await raise(this.#options, stream, 'next_seq', head);
     if (erasedThrough > 0n) await raise(this.#options, stream, ERASED_THROUGH, erasedThrough);
+    if (endsViews) await raise(this.#options, stream, VIEWS_ERASED_THROUGH, erasedThrough);
     if (version === 0n) return;
     await this.#removeSegments(stream, 0n, highest(erasedThrough, ruleDeletedThrough));
     await this.#removeSegments(stream, listed, I64_MAX);
