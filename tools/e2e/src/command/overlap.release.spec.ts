@@ -34,7 +34,7 @@ beforeAll(async () => {
   const tables = ['voided', 'timed', 'large', 'resumed', 'completed', 'unchecked', 'hourly', 'parts'];
   for (const table of [...tables, ...LATER_EXPORTS.map(([name]) => name)]) site.saveTable(table, COSTS);
   site.saveTable('undated', { ...COSTS, totals: { usage: { by: [{ every: 'day' }], sum: ['cost'] } } });
-  for (const table of ['later', 'monthly', 'growing'])
+  for (const table of ['later', 'monthly', 'growing', 'shorter', 'killed'])
     site.saveTable(table, { id_field: 'whole-row', require_id: true });
   site.write('first.csv', FIRST);
   site.write('large.csv', LARGE);
@@ -154,10 +154,14 @@ describe('a plain import', () => {
 
 test('imports into a table without totals pass, and its first invoice fails unless counts proved them harmless', async () => {
   site.write('longer.csv', `${FIRST}2026-04-04,acme,5\n`);
+  site.write('shorter.csv', FIRST.replace('2026-04-02,acme,3\n', ''));
   const files = {
     later: ['so-far.csv', 'final.csv'],
     monthly: ['final.csv', 'may.csv'],
-    growing: ['first.csv', 'first.csv', 'longer.csv', 'first.csv'],
+    growing: ['first.csv', 'first.csv', 'longer.csv'],
+    shorter: ['first.csv', 'shorter.csv'],
+    // An import that is killed before its check leaves the same as one that skips it.
+    killed: ['so-far.csv', 'final.csv --accept overlap', 'final.csv'],
   };
   for (const [table, names] of Object.entries(files))
     for (const name of names)
@@ -171,7 +175,8 @@ test('imports into a table without totals pass, and its first invoice fails unle
   const metrics = await fetch(`${site.urls.fold}/metrics`);
   expect(await metrics.text()).toMatch(/^tidemark_fold_totals{stream="0.later".*} 1$/m);
 
-  await expect(site.bill('later')).rejects.toThrow(/^restated-rows /m);
+  for (const table of ['killed', 'shorter', 'later'])
+    await expect(site.bill(table)).rejects.toThrow(/^restated-rows /m);
   await site.succeed('ingest final.csv --table later --replace --yes');
   expect(await site.bill('later')).toEqual([like(/acme,4,40$/)]);
 
