@@ -76,6 +76,18 @@ describe('waiting for a mark', () => {
     expect(await waiting).toEqual({ reached: true, mark });
   });
 
+  it.each([
+    ['no later version', { version: 1 }],
+    ['another epoch', { epoch: 2, version: 9 }],
+  ])('FLD-8: does not believe a late report of %s, which the store may have undone', async (_, other) => {
+    const { watch, save } = aWatch();
+    const mark = await save(5n);
+    const waiting = watch.waitFor(STREAM, 6n, 1000);
+    await quiet();
+    watch.saved(STREAM, { ...mark, ...other, watermark: { ...mark.watermark, foldedThrough: 6n } });
+    expect(await waiting).toEqual({ reached: false, mark });
+  });
+
   it('FLD-8: returns the current mark when the time is over', async () => {
     const { time, watch, save } = aWatch();
     const waiting = watch.waitFor(STREAM, 6n, 1000);
