@@ -10,17 +10,20 @@ import { publish, PUBLISH_HELP, PUBLISH_OPTIONS, readPublishMode, type Rows } fr
 import { figure, machineLine, printJson, printMarkdown } from './measure/report.ts';
 import { PACKAGES } from './peers/others.ts';
 import { EVENTS_PER_ORDER } from './projections/orders.ts';
-import { Deployment, Emmett, type OrderSystem, TidemarkTenant } from './projections/systems.ts';
+import { type ReadTurn, readStates, sendTraffic } from './projections/readers.ts';
+import { copyStates, Deployment, Emmett, type OrderSystem, TidemarkTenant } from './projections/systems.ts';
 import { sendBatches, sendOrders, sendSingles, type Turn } from './projections/turns.ts';
 import { lastRelease, type Store, thisBuild, Tidemark } from './whole-path/systems.ts';
 import { inTurns } from './whole-path/turns.ts';
-import { peakBytesOf } from './whole-path/usage.ts';
+import { peakBytesOf, postgresCounters } from './whole-path/usage.ts';
 
 const HELP = `npm run bench -- projections [JOB...] [--quick] [--profile FOLDER]
 
-Without a job, all are run, which takes about six minutes on two cores.
+Without a job, all are run, which takes about eight minutes on two cores.
   emmett    on Postgres, beside Emmett: 200,000 events in batches, and then single events that are read at once
   embedded  the same on the embedded stores, without Emmett
+  reads     reads of single states on Postgres, beside a SELECT behind HTTP
+  waiters   senders who wait for their own state, on a quiet table and among 200 events a second
   totals    a table with a total and no projection, beside the last release
   keys      a million keys, while the fold-worker's heap is limited to its cache and 100 MiB
 
@@ -28,9 +31,9 @@ Without a job, all are run, which takes about six minutes on two cores.
   --profile FOLDER  the services write processor profiles there
 ${PUBLISH_HELP}`;
 
-const FULL = { warmUp: 1000, orders: 2500, turns: 8, singles: 50, keys: 1_000_000, totals: 20_000 };
-const QUICK = { warmUp: 100, orders: 200, turns: 1, singles: 5, keys: 4000, totals: 2000 };
-const JOBS = { emmett, embedded, totals, keys };
+const FULL = { warmUp: 1000, orders: 2500, turns: 8, singles: 50, keys: 1_000_000, totals: 20_000, trafficMs: 4000 };
+const QUICK = { warmUp: 100, orders: 200, turns: 1, singles: 5, keys: 4000, totals: 2000, trafficMs: 500 };
+const JOBS = { emmett, embedded, reads, waiters, totals, keys };
 /** The table file of each tenant. Emmett keeps no document for each event. */
 const TABLES = {
   '': { ordered: true },
@@ -38,6 +41,11 @@ const TABLES = {
   ', no documents of events': { ordered: true, documents: false },
 };
 const EMMETT_NOTE = `Emmett is version ${PACKAGES['@event-driven-io/emmett-postgresql']}.`;
+const READERS = [32, 1];
+const TRAFFIC = {
+  quiet: { eventsPerSecond: 10, waitsEvery: 1 },
+  busy: { eventsPerSecond: 200, waitsEvery: 10 },
+};
 const HEAP_MIB = 200;
 const KEY_STEPS = 4;
 /** So many keys are folded a second time, after the cache has dropped most of them. */
@@ -135,6 +143,68 @@ function timeRatio(turns: Turns, one: OrderSystem, other: OrderSystem, until: ke
 function noteOrderCost(turns: Turns, ordered: OrderSystem, unordered: OrderSystem): void {
   const name = `time to the responses of ${ordered.name}, ordered / not (goal: 1.2 or less)`;
   noteRatio(name, timeRatio(turns, ordered, unordered, 'respondedMs'));
+}
+
+async function reads(): Promise<void> {
+  await using ours = new Deployment();
+  await using plain = new Deployment();
+  await ours.startTidemark(build, 'postgres', [{ ordered: true }]);
+  await plain.startSelect();
+  const system = new TidemarkTenant('Tidemark on Postgres', ours, 0);
+  await sendOrders(system, size.warmUp);
+  const select = await copyStates(system, plain);
+  const ids = await Array.fromAsync(system.states(), ([id]) => id);
+  const countTransactions = async () => (await postgresCounters(ours.servers.get('Postgres')!)).transactions;
+  const rows: string[][] = [];
+  for (const readers of READERS) {
+    const takeTurns = async () => {
+      const turns: Record<'ours' | 'plain', ReadTurn>[] = [];
+      for (let turn = 0; turn < size.turns; turn++)
+        turns.push({ ours: await readStates(system, ids, readers), plain: await readStates(select, ids, readers) });
+      return turns;
+    };
+    // Postgres reports its transactions late. After a warm-up of the same kind, both counts lag about equally.
+    await takeTurns();
+    const before = await countTransactions();
+    const turns = await takeTurns();
+    const transactions = ((await countTransactions()) - before) / (size.turns * ids.length);
+    const figuresOf = (side: 'ours' | 'plain') => [
+      readers,
+      median(turns.map((turn) => turn[side].readsPerSecond)),
+      median(turns.map((turn) => turn[side].processorUs)),
+    ];
+    rows.push([system.name, ...[...figuresOf('ours'), transactions].map(figure)]);
+    rows.push([select.name, ...[...figuresOf('plain'), 1].map(figure)]);
+    const ratio = median(turns.map((turn) => turn.ours.processorUs / turn.plain.processorUs));
+    noteRatio(
+      `CPU of a read / a SELECT, ${readers > 1 ? `${readers} readers (goal: 3 or less)` : 'one reader'}`,
+      ratio,
+    );
+  }
+  printMarkdown(['System', 'Readers', 'Reads a second', 'CPU, µs', 'Transactions'], rows);
+}
+
+async function waiters(): Promise<void> {
+  const rows: string[][] = [];
+  for (const store of ['postgres', 'embedded'] as const) {
+    await using ours = new Deployment();
+    await ours.startTidemark(build, store, [{ ordered: true }]);
+    const system = new TidemarkTenant(`Tidemark on ${store === 'postgres' ? 'Postgres' : 'SQLite'}`, ours, 0);
+    await sendTraffic(system, TRAFFIC.busy, size.trafficMs);
+    const mediansMs: number[] = [];
+    for (const traffic of [TRAFFIC.quiet, TRAFFIC.busy]) {
+      const { timesMs, processorUs } = await sendTraffic(system, traffic, 2 * size.trafficMs);
+      const p95 = timesMs.toSorted((a, b) => a - b)[Math.floor(0.95 * timesMs.length)];
+      mediansMs.push(median(timesMs));
+      rows.push([system.name, ...[traffic.eventsPerSecond, median(timesMs), p95, processorUs].map(figure)]);
+    }
+    await system.orders.verify(system.name, system.states());
+    noteRatio(
+      `wait for the own state in ${system.name}, busy / quiet (goal: 2 or less)`,
+      mediansMs[1]! / mediansMs[0]!,
+    );
+  }
+  printMarkdown(['System', 'Events a second', 'From POST to state, ms: median', 'p95', 'CPU, µs'], rows);
 }
 
 /** A worker that kept more than its cache would run out of memory, and the job would fail. */

@@ -30,6 +30,11 @@ export interface OrderSystem {
   states(): AsyncIterable<readonly [id: string, state: ReadState]>;
 }
 
+export interface StateSource extends Pick<OrderSystem, 'name' | 'servers' | 'orders' | 'readUrl'> {
+  /** Returns the state as it is, without a wait. */
+  readNow(connection: Connection, id: string): Promise<ReadState>;
+}
+
 const NDJSON = 'application/x-ndjson';
 const TIME = '2026-11-03T10:00:00Z';
 
@@ -72,6 +77,14 @@ export class Deployment {
     this.servers.set('Postgres', database);
     const env = (port: number) => ({ PORT: String(port), MODE: mode, PACKAGE, DATABASE_URL: database.endpoint });
     this.servers.set('server', await nodeServer(path.join(import.meta.dirname, 'emmett-server.ts'), env));
+  }
+
+  /** See select-server.ts. */
+  async startSelect(): Promise<void> {
+    const database = await ownServer('postgres');
+    this.servers.set('Postgres', database);
+    const env = (port: number) => ({ PORT: String(port), DATABASE_URL: database.endpoint });
+    this.servers.set('server', await nodeServer(path.join(import.meta.dirname, 'select-server.ts'), env));
   }
 
   /** Also after a start that failed. */
@@ -121,6 +134,20 @@ export class TidemarkTenant implements OrderSystem {
     this.#posted += events;
   }
 
+  /** Returns the id of the event's op. */
+  async postOne(connection: Connection, event: OrderEvent): Promise<string> {
+    const { head, body } = await connection.post(
+      `/v1/ingest?table=${TABLE}`,
+      this.encode([event]),
+      'application/json',
+      `x-tenant-id: ${this.#tenant}\r\n`,
+    );
+    const opId = /^tidemark-op: (\S+)/im.exec(head)?.[1];
+    assert.ok(opId, `${this.name}: ${body}`);
+    this.#posted++;
+    return opId;
+  }
+
   async finish(): Promise<void> {
     const url = `${this.readUrl}${this.#route}/watermark?min_seq=${this.#posted}&wait=55`;
     // A wait may run out, as long as the worker makes progress.
@@ -133,10 +160,20 @@ export class TidemarkTenant implements OrderSystem {
     }
   }
 
-  async read(connection: Connection, id: string): Promise<ReadState> {
-    const { status, body } = await connection.get(
-      `${this.#route}/documents/${KIND}/${id}?min_seq=${this.#posted}&wait=30`,
-    );
+  read(connection: Connection, id: string): Promise<ReadState> {
+    return this.#read(connection, id, `?min_seq=${this.#posted}&wait=30`);
+  }
+
+  readOwn(connection: Connection, id: string, opId: string): Promise<ReadState> {
+    return this.#read(connection, id, `?min_op=${opId}&wait=30`);
+  }
+
+  readNow(connection: Connection, id: string): Promise<ReadState> {
+    return this.#read(connection, id, '');
+  }
+
+  async #read(connection: Connection, id: string, query: string): Promise<ReadState> {
+    const { status, body } = await connection.get(`${this.#route}/documents/${KIND}/${id}${query}`);
     assert.equal(status, 200, `${this.name}: ${body}`);
     return parseExactly<StateDocument>(body.toString()).fields.body;
   }
@@ -168,6 +205,16 @@ function parseExactly<Body>(text: string): Body {
 function lineOf(event: OrderEvent, nth: number): string {
   const amount = event.type === 'added' ? { cents: String(event.cents) } : {};
   return JSON.stringify({ event_id: `${event.order}-${nth}`, ...event, ...amount, at: TIME });
+}
+
+/** Copies the states of a system into the plain table of `startSelect`, and reads them there. */
+export async function copyStates(system: OrderSystem, { servers }: Deployment): Promise<StateSource> {
+  const readUrl = servers.get('server')!.endpoint;
+  const states = Object.fromEntries(await Array.fromAsync(system.states()));
+  await fetch(readUrl, { method: 'POST', body: JSON.stringify(states) });
+  const readNow = async (connection: Connection, id: string): Promise<ReadState> =>
+    JSON.parse((await connection.get(`/${id}`)).body.toString()) as ReadState;
+  return { name: 'A SELECT behind HTTP', servers, orders: system.orders, readUrl, readNow };
 }
 
 /** See emmett-server.ts. */

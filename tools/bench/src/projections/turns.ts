@@ -42,7 +42,7 @@ export async function sendBatches(system: OrderSystem, events: readonly OrderEve
   return { respondedMs, readableMs, processorUs: processorUsOf(system) - usedBefore };
 }
 
-const processorUsOf = ({ servers }: OrderSystem): number =>
+export const processorUsOf = ({ servers }: Pick<OrderSystem, 'servers'>): number =>
   [...servers.values()].reduce((sum, server) => sum + usageOf(server).processorUs, 0);
 
 /** Places and pays orders, and reads the state after each event. Returns the times from each POST to its state. */
