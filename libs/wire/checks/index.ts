@@ -54,6 +54,7 @@ export const CHECKS: readonly Check[] = [
   { area: 'fold', alert: 'TidemarkFoldIdle', find: fold.cutOffFromLog },
   { area: 'fold', alert: 'TidemarkFoldLagging', find: fold.lagging },
   { area: 'fold', alert: 'TidemarkFoldLagging', find: fold.stalledStreams },
+  { area: 'fold', alert: 'TidemarkFoldLagging', find: fold.waitingBuilds },
   { area: 'fold', alert: 'TidemarkOpsNotFolded', find: fold.notFolded },
   { area: 'fold', alert: 'TidemarkOpsParked', find: fold.parkedOps },
   { area: 'fold', alert: 'TidemarkDocumentsRefused', find: services.refusedReads },

@@ -29,7 +29,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'Reads of some documents are refused, because a projection has failed or the module was edited.'
+          summary: 'Reads of some documents are refused, because a projection has failed or cannot be rebuilt.'
           runbook_url: docs/operating/alerts.md#tidemarkdocumentsrefused
 
       - alert: TidemarkViewIncomplete
