@@ -36,6 +36,9 @@ interface TrueStream {
   exactRevision: number | null;
   /** The same for the shown states, which must also not have paused. */
   exactStatesRevision: number | null;
+  /** Those of all epochs that were shown. */
+  readonly statesRevisions: Set<number>;
+  code: string;
   /** Missing seqs that a mark passed, and whether it said that it skipped them. */
   readonly passed: Map<bigint, 'proved' | 'skipped'>;
 }
@@ -48,6 +51,8 @@ export interface JudgeOptions {
   readonly legacyGraceMs: number;
   /** Whether the newest revision of the table voids rides. */
   readonly voids: boolean;
+  /** Documents then follow the code of the living workers, even to a lower revision. */
+  readonly hasModule: boolean;
 }
 
 /**
@@ -117,6 +122,21 @@ export class FoldJudge {
 
   hasExactStates(stream: string, revision: number): boolean {
     return this.#of(stream).exactStatesRevision === revision;
+  }
+
+  /** Whether an epoch of the stream was shown that another version of the module had begun. */
+  hadOtherStates(stream: string, version: number): boolean {
+    return [...this.#of(stream).statesRevisions].some((shown) => shown !== version);
+  }
+
+  /** Changes when another epoch is shown, and when a reducer first folds into the shown one. */
+  shownCode(stream: string): string {
+    return this.#streams.get(stream)?.code ?? '';
+  }
+
+  /** The number of the stream's ops that are rides. */
+  rides(stream: string): number {
+    return [...this.#of(stream).ops.values()].filter(({ domain }) => domain === 'event').length;
   }
 
   /** Whether the stream is folded into an epoch that has no totals at all. */
@@ -210,10 +230,12 @@ export class FoldJudge {
     for (const seq of truth.overdue) if (seq <= foldedThrough && !isSkipped(mark, seq)) truth.overdue.delete(seq);
     truth.through = foldedThrough;
     truth.version = mark.version;
+    truth.code = [mark.epoch, ...(mark.notes?.declared ?? [])].join();
     const [revision, totalsRevision] = [mark.revisions.reducers.get('sim') ?? -1, totalsRevisionOf(mark)];
     const start = erasedThroughOf(mark);
     // An erasure must succeed on a worker of any revision.
-    if (start === truth.start && (revision < truth.revision || totalsRevision < truth.totalsRevision))
+    const hasOlderReducer = revision < truth.revision && !this.#options.hasModule;
+    if (start === truth.start && (hasOlderReducer || totalsRevision < truth.totalsRevision))
       this.wrong(`FLD-7: epoch ${mark.epoch} of ${stream} has a lower revision than the one before it`);
     Object.assign(truth, { start, revision, totalsRevision });
   }
@@ -241,6 +263,7 @@ export class FoldJudge {
 
   async #judgeStates(stream: string, truth: TrueStream, mark: StoredMark): Promise<void> {
     const revision = statesRevisionOf(mark);
+    truth.statesRevisions.add(revision);
     const { views, voids } = this.#options;
     const problem = revision < 0 ? null : await problemOfStates(views, stream, mark, truth.ops, voids);
     truth.exactStatesRevision = problem === null && mark.notes?.pausedAt === undefined ? revision : null;
@@ -296,6 +319,8 @@ export class FoldJudge {
       verified: new Set(),
       exactRevision: null,
       exactStatesRevision: null,
+      statesRevisions: new Set(),
+      code: '',
       passed: new Map(),
     };
     this.#streams.set(stream, truth);

@@ -4,6 +4,7 @@ import type { FoldHost } from './fold-host.ts';
 import type { FoldPlan } from './fold-plan.ts';
 import type { FoldWorld } from './fold-world.ts';
 import type { WorkerAnomalies } from './fold-weather.ts';
+import { Rollouts } from './rollouts.ts';
 
 const DOWN_MS: readonly [number, number] = [0, 4000];
 const STILL_MS: readonly [number, number] = [1000, 12_000];
@@ -13,6 +14,7 @@ const HEARINGS_MAX = 60;
 export class FoldMishaps {
   readonly anomalies: WorkerAnomalies;
   readonly eraser: Eraser;
+  readonly rollouts: Rollouts;
   readonly #fold: FoldWorld;
   readonly #scheduler: Scheduler;
   #stopped = false;
@@ -23,6 +25,10 @@ export class FoldMishaps {
     this.#scheduler = fold.world.scheduler;
     this.anomalies = anomalies;
     this.eraser = new Eraser(fold);
+    this.rollouts = new Rollouts(fold, (host) => {
+      anomalies.upgrade++;
+      this.#restart(host);
+    });
     this.#begin(fold.plan);
   }
 
@@ -37,17 +43,19 @@ export class FoldMishaps {
     this.#begin(this.#fold.plan);
   }
 
-  #begin({ crashMs, standStillMs, restartMs, reshapeMs, rebuildMs, eraseMs, streams }: FoldPlan): void {
+  #begin({ crashMs, standStillMs, restartMs, reshapeMs, rebuildMs, eraseMs, editMs, streams }: FoldPlan): void {
     this.#again(crashMs, 'a worker is to die', () => this.#crash(this.#anyHost()));
     this.#again(standStillMs, 'a worker stands still', () => this.#standStill(this.#anyHost()));
     this.#again(restartMs, 'a worker is stopped', () => this.#restart(this.#anyHost()));
     this.#again(reshapeMs, 'a shard changes', () => this.#reshape());
     this.#again(rebuildMs, 'an operator rebuilds', () => this.#rebuild(this.#anyHost(), streams));
     this.#again(eraseMs, 'an operator erases', () => this.#erase(streams));
+    this.#again(editMs, 'a rollout begins', () => this.rollouts.begin());
   }
 
   stop(): void {
     this.#stopped = true;
+    this.rollouts.complete();
   }
 
   /** One worker after the other goes over to the revision. */

@@ -191,7 +191,7 @@ export const STATES_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
     meddle: (parts) => blindToSeqs(parts, SOURCE),
     caughtIn: 'fold-states',
     caught: /PRJ-1: .* trip c\d is/,
-    firstSeed: 8,
+    firstSeed: 16,
   },
   'follower stored after its source': {
     meddle: storingLast(FOLLOWER),
@@ -203,6 +203,12 @@ export const STATES_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
     meddle: storingLast(`(failed) ${SOURCE}`),
     caughtIn: 'fold-states',
     caught: /PRJ-1: .* trip c6 is undefined/,
+    firstSeed: 11,
+  },
+  'edit of a reducer unnoticed': {
+    meddle: (parts) => ({ ...parts, reducers: parts.reducers.map(({ digest: _, ...reducer }) => reducer) }),
+    caughtIn: 'fold-edits',
+    caught: /PRJ-4: a read of stamp .* and no warning/,
     firstSeed: 5,
   },
 };

@@ -9,9 +9,15 @@ const END = 10n ** 40n;
 
 /**
  * Watches the checkpoints of shards: they never go back, never pass a record that nobody was given or whose effect is
- * not stored (FLD-9), and no shard is called finished before it was read to its end (FLD-4).
+ * not stored (FLD-9), and no shard is called finished before it was read to its end (FLD-4). `leaves` tells whether the
+ * owner of a lease has other code than a stream's shown epoch, and so leaves that to other workers (FLD-12).
  */
-export function judgeLeases(table: PlainTable, streams: SimStreams, judge: FoldJudge): void {
+export function judgeLeases(
+  table: PlainTable,
+  streams: SimStreams,
+  judge: FoldJudge,
+  leaves: (owner: string, stream: string) => boolean,
+): void {
   table.onWrite(({ before, after }: PlainWrite) => {
     const [, label, id] = /^shard\/(.+)\/([^/]+)$/.exec(after?.['leaseKey']?.S ?? '') ?? [];
     if (after === null || label === undefined || id === undefined) return;
@@ -24,11 +30,19 @@ export function judgeLeases(table: PlainTable, streams: SimStreams, judge: FoldJ
     const oldest = shard.from(shard.begin, 1)[0]?.sequenceNumber ?? END;
     const isTrimmed = to === BEGIN && from < oldest;
     if (to < from && !isTrimmed) judge.wrong(`FLD-5: the checkpoint of ${id} went back from ${from} to ${to}`);
-    if (to > from) judgeMove(streams, shard, from, to, judge);
+    const owner = before?.['leaseOwner']?.S ?? '';
+    if (to > from) judgeMove(streams, shard, from, to, judge, (stream) => leaves(owner, stream));
   });
 }
 
-function judgeMove(streams: SimStreams, shard: Shard, from: bigint, to: bigint, judge: FoldJudge): void {
+function judgeMove(
+  streams: SimStreams,
+  shard: Shard,
+  from: bigint,
+  to: bigint,
+  judge: FoldJudge,
+  isLeft: (stream: string) => boolean,
+): void {
   const isGone = !streams.isThere(shard);
   if (to === END && !shard.isFinished && !isGone) judge.wrong(`FLD-4: ${shard.id} is called finished before its end`);
   for (const { change, sequenceNumber, deliveries } of shard.history) {
@@ -38,7 +52,7 @@ function judgeMove(streams: SimStreams, shard: Shard, from: bigint, to: bigint, 
     if (deliveries === 0 && !isTrimmed)
       judge.wrong(`FLD-9: ${shard.id} is checkpointed at ${to}, and nobody was given ${sequenceNumber}`);
     const isOp = change.seq > 0n && change.after !== null;
-    if (isOp && deliveries > 0 && !isTrimmed && !judge.covers(change.stream, change.seq))
+    if (isOp && deliveries > 0 && !isTrimmed && !judge.covers(change.stream, change.seq) && !isLeft(change.stream))
       judge.wrong(`FLD-9: ${shard.id} is checkpointed at ${to}, and ${change.stream}/${change.seq} is not folded`);
   }
 }

@@ -1,5 +1,5 @@
 import { Fault } from '@tidemark/kernel';
-import type { ViewChange, Views } from '@tidemark/views';
+import type { Roster, ViewChange, Views } from '@tidemark/views';
 import type { Scheduler } from '../scheduler/scheduler.ts';
 import type { SimProcess } from '../scheduler/sim-process.ts';
 import type { ViewsWeather } from './fold-weather.ts';
@@ -42,6 +42,21 @@ export function simViews(
       };
     },
   });
+}
+
+/** The roster as one process meets it. It lies in the views, and has their troubles. */
+export function simRoster(
+  roster: Roster,
+  process: SimProcess,
+  scheduler: Scheduler,
+  weather: () => ViewsWeather,
+): Roster {
+  const send = <T>(name: string, work: () => Promise<T>) =>
+    sent(work, `${process.name} roster.${name}`, process, scheduler, weather()) as Promise<T>;
+  return {
+    renew: (entry, forMs) => send('renew', () => roster.renew(entry, forMs)),
+    leave: (worker) => send('leave', () => roster.leave(worker)),
+  };
 }
 
 function sent(

@@ -10,12 +10,13 @@ const SEEDS: Readonly<Record<string, readonly number[]>> = {
   'fold-states': [1, 5, 8],
   'fold-states-late': [2],
   'fold-states-erased': [1, 2],
+  'fold-edits': [1, 2],
 };
 
 const caseOf = (name: string) => FOLD_CASES.find((one) => one.name === name) as FoldCase;
 
 test(
-  'PRJ-1, PRJ-3: through a fixed set of storms no state was ever wrong, and all end exact',
+  'PRJ-1, PRJ-3, PRJ-4: through a fixed set of storms no state was ever wrong, and all end exact',
   async () => {
     const counts = noFoldCounts();
     for (const [name, seeds] of Object.entries(SEEDS)) {
