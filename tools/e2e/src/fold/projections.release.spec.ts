@@ -12,14 +12,13 @@ const like = expect.stringContaining;
 jest.setTimeout(300_000);
 beforeAll(() => buildServices());
 
-/** Sums the seconds of each customer, times a rate that the module imports. `slowMs` is spent on each event. */
-function writeModule(site: CallsSite, name: string, { revision = 1, rate = '1', slowMs = 0 } = {}): string {
+/** Sums the seconds of each customer, times a rate that the module imports. */
+function writeModule(site: CallsSite, name: string, rate = '1'): string {
   site.write(`${name}/rate.mjs`, `export const RATE = ${rate};`);
   const fold = `(state, { data }) => {
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ${slowMs});
     return (state ?? 0) + RATE * data.seconds.valueOf();
   }`;
-  const spent = `{ kind: 'spent', table: 'calls', revision: ${revision}, key: ({ data }) => data.customer, fold: ${fold} }`;
+  const spent = `{ kind: 'spent', table: 'calls', key: ({ data }) => data.customer, fold: ${fold} }`;
   return site.write(
     `${name}/module.mjs`,
     `import { RATE } from './rate.mjs';\nexport default { projections: [${spent}] };`,
@@ -56,7 +55,7 @@ test('PRJ-3: a failed key shows everywhere, and a void ends that, in a table wit
   expect(await stateOf('c2')).toMatch(/^409 .* tidemark table ordered calls on/);
   await site.tidemark('table', 'ordered', 'calls', 'on');
   await untilPasses(async () => expect(await stateOf('c2')).toBe(7));
-  expect(await stateOf('c1')).toMatch(/^409 .*"bad" \(seq 7\): TypeError: .* at module.mjs:4:\d+/);
+  expect(await stateOf('c1')).toMatch(/^409 .*"bad" \(seq 7\): TypeError: .* at module.mjs:3:\d+/);
   expect(await site.get('fold-worker', '/readyz')).toMatchObject({ warnings: [like('spent of 0.calls has failed')] });
   expect(await (await site.fetch('fold-worker', '/metrics')).text()).toMatch(/^tidemark_fold_failed_projections.* 1$/m);
   expect((await site.run('status')).stdout.match(/spent of 0.calls has failed/g)).toHaveLength(1);
@@ -86,7 +85,7 @@ test('PRJ-3: a failed key shows everywhere, and a void ends that, in a table wit
   );
 });
 
-test('PRJ-4, OPS-5: an edited import is refused or accepted, and after a removal 0.12.0 folds on', async () => {
+test('PRJ-4, OPS-5: same-code spares the rebuild of an edited import, and after a removal 0.12.0 folds on', async () => {
   await using site = await CallsSite.on('sqlite');
   site.writeTable({ ordered: true });
   site.set({ FOLD_REDUCERS: writeModule(site, 'first') });
@@ -94,12 +93,10 @@ test('PRJ-4, OPS-5: an edited import is refused or accepted, and after a removal
   await site.send(calls(0, 6));
   const stateAt = (seq: number) => read(site.urls.fold, `c2?min_seq=${seq}&wait=55`);
   expect(await stateAt(6)).toBe(7);
-  site.set({ FOLD_REDUCERS: writeModule(site, 'edited', { rate: '1 /* a comment */' }) });
+  site.set({ FOLD_REDUCERS: writeModule(site, 'edited', '1 /* a comment */') });
   const setting = (await site.tidemark('fold', 'same-code')).trim();
-  await restart(site, {});
-  await site.send(calls(6, 9));
-  expect(await stateAt(9)).toEqual(like(setting));
   await restart(site, { FOLD_SAME_CODE: setting.split('=')[1] });
+  await site.send(calls(6, 9));
   expect(await stateAt(9)).toBe(15);
   expect(await site.run('fold', 'remove', 'spent')).toMatchObject({ code: 1 });
 
@@ -131,59 +128,10 @@ test('PRJ-4, OPS-5: an edited import is refused or accepted, and after a removal
   expect(notes()).toBeNull();
 });
 
-test('PRJ-4: a lower revision stops the totals with the cause, and a higher one ends that', async () => {
-  await using site = await CallsSite.on('sqlite');
-  site.writeTable({ ordered: true });
-  site.set({ FOLD_REDUCERS: writeModule(site, 'second', { revision: 2, rate: '100' }) });
-  await site.start();
-  await site.send(calls(0, 6));
-  await site.expectTotal(6, '--min-seq', '6');
-  await restart(site, { FOLD_REDUCERS: writeModule(site, 'first') });
-  await site.send(calls(6, 9));
-  const stuck = /0\.calls is stuck .* totals wait for .* newer[^]* give the old code a higher revision/;
-  await untilPasses(async () => expect((await site.run('doctor')).stdout).toMatch(stuck));
-  expect((await site.fetch('fold-worker', '/v1/streams/0.calls/totals/per_customer?min_seq=9')).status).toBe(504);
-  await restart(site, { FOLD_REDUCERS: writeModule(site, 'third', { revision: 3 }) });
-  await site.expectTotal(9, '--min-seq', '9');
-  expect(await read(site.urls.fold, 'c2?min_seq=9&wait=55')).toBe(15);
-});
-
 describe('with servers', () => {
   let servers: Servers;
   beforeAll(async () => void (servers = await startServers()));
   afterAll(() => servers.stop());
-
-  test.each(['postgres', 'dynamodb'] as const)(
-    'FLD-12: on %s, writes stay readable through a rolling update',
-    async (store) => {
-      await using site = await CallsSite.on(store, servers);
-      site.writeTable({ ordered: true });
-      site.set({ FOLD_REDUCERS: writeModule(site, 'first') });
-      await site.start();
-      await site.send(calls(0, 30));
-      const [old, oldUrl] = [site.service('fold-worker'), site.urls.fold];
-      let sent = 0;
-      const ownWrite = async (worker: string) => {
-        const op = await post(site, { event_id: `own-${++sent}`, customer: 'own', seconds: 1 });
-        return read(worker, `own?min_op=${op}&wait=55`);
-      };
-      expect(await ownWrite(oldUrl)).toBe(1);
-
-      const FOLD_REDUCERS = writeModule(site, 'second', { revision: 2, rate: '100', slowMs: 30 });
-      const next = await site.launch('fold-worker', { FOLD_REDUCERS, FOLD_ADDR: '127.0.0.1:0' });
-      const isReady = async () => (await fetch(`${next.url}/readyz`)).ok;
-      const epochOf = async () =>
-        (await site.get<{ epoch: number }>('fold-worker', '/v1/streams/0.calls/watermark')).epoch;
-      for (let isOver = false; !isOver; isOver = await isReady()) {
-        const state = await ownWrite(oldUrl);
-        expect([sent, 100 * sent]).toContain(state);
-      }
-      expect(await epochOf()).toBe(2);
-      for (const worker of [oldUrl, next.url, oldUrl]) expect(await ownWrite(worker)).toBe(100 * sent);
-      await old.stop();
-      expect(await ownWrite(next.url)).toBe(100 * sent);
-    },
-  );
 
   test('PRJ-4: with FOLD_SAME_CODE, a rolling update adds a projection beside a reducer in code', async () => {
     await using site = await CallsSite.on('postgres', servers);

@@ -9,7 +9,7 @@ const ACTIONS = [
   'archive',
   'delete',
   'kill',
-  'revise the projections',
+  'edit the projections',
 ];
 /** The first begins on SQLite, and ends with a failed key. The second begins on DynamoDB. */
 const SEEDS = [15963, 206603];

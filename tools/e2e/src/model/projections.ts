@@ -9,23 +9,26 @@ import { type Entry, type Model, STREAMS, countedSales, entriesOf, fileOf, has, 
 
 /** One version of the module in FOLD_REDUCERS. */
 interface Module {
-  readonly revision: number;
+  /** Each state begins with it. */
+  readonly version: number;
+  /** Only the previous release needs one. */
+  readonly revision?: number;
   /** The fold of the sales throws at this amount. */
   readonly failsAt: number | null;
 }
 
-const FIRST_MODULE: Module = { revision: 1, failsAt: null };
+const FIRST_MODULE: Module = { version: 1, revision: 1, failsAt: null };
 const modules = new WeakMap<Model, Module>();
 const moduleOf = (model: Model): Module => modules.get(model) ?? FIRST_MODULE;
 
 /** A sale with a multiple of this amount deletes its customer's state. */
 const CLOSING = 7;
 
-const sourceOf = ({ revision, failsAt }: Module): string => `export default { projections: [
+const sourceOf = ({ version, revision, failsAt }: Module): string => `export default { projections: [
   { kind: "history", table: "sales", revision: ${revision}, key: ({ data }) => data.customer,
     fold(state, { data }) {
       if (data.amount === ${failsAt}) throw new Error("refused");
-      return data.amount % ${CLOSING} === 0 ? null : [...(state ?? ["r${revision}"]), data.amount];
+      return data.amount % ${CLOSING} === 0 ? null : [...(state ?? ["v${version}"]), data.amount];
     } },
   { kind: "changed", from: "history", revision: 1, key: ({ data }) => (data.after?.length ?? 0) % 2,
     fold: (state, { data }) => [...(state ?? []), data.key] },
@@ -45,20 +48,27 @@ export const PROJECTION_ACTIONS: Readonly<Record<string, Action>> = {
   // A split ends the projections of the sales for good, so it is rarer here.
   split: { ...ACTIONS.split!, weight: 1 },
   upgrade: { ...ACTIONS.upgrade!, weight: 8 },
-  'revise the projections': {
+  'edit the projections': {
     weight: 3,
     isConcurrent: true,
     isPossible: hasAllOps,
     async run(model, site, pick) {
       const amounts = entriesOf(model, '0.sales').map(({ amount }) => amount);
       const failsAt = pick([null, model.serial + 2, pick([model.serial + 1, ...amounts])]);
-      modules.set(model, { revision: moduleOf(model).revision + 1, failsAt });
+      modules.set(model, nextModule(model, failsAt));
       await site.stop(['fold-worker']);
       writeModule(model, site);
       await site.start(['fold-worker']);
     },
   },
 };
+
+/** Returns an edit of the module, or the first one again, as in a rollback. */
+function nextModule(model: Model, failsAt: number | null): Module {
+  const version = moduleOf(model).version + 1;
+  if (!model.isUpgraded) return { version, revision: version, failsAt };
+  return failsAt === null && version > 2 ? FIRST_MODULE : { version, failsAt };
+}
 
 type States = Record<string, unknown[]>;
 
@@ -70,7 +80,7 @@ interface Expected {
 }
 
 function foldSales(model: Model): Expected {
-  const { revision, failsAt } = moduleOf(model);
+  const { version, failsAt } = moduleOf(model);
   const history: States = {};
   const changed: States = {};
   let failed: Entry | undefined;
@@ -80,7 +90,7 @@ function foldSales(model: Model): Expected {
     const ends = customer === failed?.customer || amount % CLOSING === 0;
     const isChange = customer !== failed?.customer && (!ends || customer in history);
     if (ends) delete history[customer];
-    else history[customer] = [...(history[customer] ?? [`r${revision}`]), amount];
+    else history[customer] = [...(history[customer] ?? [`v${version}`]), amount];
     const parity = (history[customer]?.length ?? 0) % 2;
     if (isChange) changed[parity] = [...(changed[parity] ?? []), customer];
   }
@@ -90,21 +100,22 @@ function foldSales(model: Model): Expected {
 export async function checkProjections(model: Model, site: Deployment): Promise<void> {
   await check(model, site);
   const notes = entriesOf(model, 'notes').map(({ amount }) => amount);
+  await untilPasses(() => assertCurrent(site, 'notes', 'memo'));
   await checkKind(site, 'notes', 'memo', notes.length > 0 ? { all: notes } : {});
   if (model.isSplit)
     return assert.rejects(readStates(site, '0.sales', 'history'), /: 409 .*(order|ordered)/, 'a split table');
   if (!isDeepStrictEqual(shownOf(model).voids, fileOf(model).voids))
     return untilPasses(() => assert.rejects(readStates(site, '0.sales', 'history'), /: 409 .*void.* ops were deleted/));
-  if (entriesOf(model, '0.sales').length > 0) await untilPasses(() => assertRevision(model, site));
+  await untilPasses(() => assertCurrent(site, '0.sales', 'history'));
   const { history, changed, failed } = foldSales(model);
   await checkKind(site, '0.sales', 'history', history, failed && { key: failed.customer, event: failed.event_id });
   await checkKind(site, '0.sales', 'changed', changed, failed && { key: null, event: failed.event_id });
 }
 
-/** Until a rebuild has ended, readers get the states of the earlier revision. */
-async function assertRevision(model: Model, site: Deployment): Promise<void> {
-  const mark = await site.get<{ revisions: Record<string, number> }>('fold-worker', '/v1/streams/0.sales/watermark');
-  same(mark.revisions['(projection) history'], moduleOf(model).revision, 'the revision of the projection');
+/** Until a rebuild has ended, readers get the states of the earlier module, with a warning. */
+async function assertCurrent(site: Deployment, stream: string, kind: string): Promise<void> {
+  const { warning } = await site.get('fold-worker', `/v1/streams/${stream}/documents/${kind}?failed=skip`);
+  assert.doesNotMatch(warning ?? '', /until the rebuild has ended/);
 }
 
 interface Failure {
