@@ -22,9 +22,9 @@ afterAll(() => servers.stop());
 /** Its state lists the rate of a package for each event, so it shows a lost event and a mix of rules. */
 const PROJECTION = `projections: [{ kind: 'rated', table: 'calls', revision: 1, key: () => 'all',
   fold: (state) => (state ?? '') + RATE }]`;
-/** Stores the rate in a document for each event. */
-const REDUCER = `reducers: [{ domain: 'event', revision: 1, kinds: ['rated'], reduce: ({ seq, op }) => ({ kind: 'folded',
-  changes: [{ effect: 'register', kind: 'rated', id: op.opId, field: 'body', shape: 'register', member: '',
+/** Stores the rate in place of each record. Of a reducer's kinds, only that one is read across partitions. */
+const REDUCER = `reducers: [{ domain: 'event', revision: 1, kinds: ['calls'], reduce: ({ seq, op }) => ({ kind: 'folded',
+  changes: [{ effect: 'register', kind: 'calls', id: op.targetId, field: 'body', shape: 'register', member: '',
     rule: 'higher', value: '"' + RATE + '"', version: { rank: 0n, lamport: seq, site: 0n, seq } }] }) }]`;
 
 class RolloutSite {
@@ -70,7 +70,8 @@ class RolloutSite {
 
   /** Returns the rate of the documents, after checking that they have one rate and every event that was sent. */
   async read({ url }: Replica): Promise<{ rate: number; warning: string | null }> {
-    const response = await fetch(`${url}/v1/streams/0.calls/documents/rated?limit=1000&min_seq=head&wait=55`);
+    const kind = this.#members === REDUCER ? 'calls' : 'rated';
+    const response = await fetch(`${url}/v1/streams/0.calls/documents/${kind}?limit=1000&min_seq=head&wait=55`);
     const body = (await response.json()) as { documents: { fields: { body: string } }[] };
     expect(body).toHaveProperty('documents');
     const rates = body.documents.map(({ fields }) => fields.body).join('');
@@ -135,10 +136,8 @@ test('FLD-12, PAR-4: a split table with a reducer follows a rolling update', asy
   const next = await rollout.underLoad(first, rollout.deploy(2));
   expect(await rollout.read(next)).toEqual({ rate: 1, warning: EARLIER });
   await rollout.underLoad(next, first.process.stop());
-  await rollout.underLoad(
-    next,
-    untilPasses(async () => expect(await rollout.site.tidemark('fold', 'streams')).not.toContain('built through')),
-  );
+  const hasSwitched = async () => expect(await rollout.site.tidemark('fold', 'streams')).not.toContain('built through');
+  await rollout.underLoad(next, untilPasses(hasSwitched));
   await rollout.untilRate(next, 2);
 });
 
