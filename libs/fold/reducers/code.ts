@@ -5,10 +5,10 @@
  * Workers publish theirs in the roster. The roster only decides when a build is shown or dropped, and never what is
  * folded into an epoch, so a wrong one costs a rebuild but gives no wrong result.
  */
-import type { StoredMark } from '@tidemark/views';
-import { NO_PROJECTIONS, type Projections } from '../projections/projections.ts';
+import type { ReducerRevisions, StoredMark } from '@tidemark/views';
+import { NO_PROJECTIONS, type Projections, projectedKinds } from '../projections/projections.ts';
 import { digestsIn } from './edits.ts';
-import type { Reducer } from './reducer.ts';
+import { type Reducer, revisionsOf } from './reducer.ts';
 
 export interface CodeOptions {
   readonly reducers: readonly Reducer[];
@@ -42,7 +42,7 @@ export class Code {
     const ofReducers = reducers.flatMap(({ digest = '', sameDigests = [] }) => [digest, ...sameDigests]);
     const digests = [...new Set([...projections.digests, ...ofReducers])].filter((digest) => digest !== '');
     const revisions = [
-      ...reducers.map(({ domain, revision }) => reducerPart(domain, revision)),
+      reducersPart(revisionsOf(reducers)),
       ...projections.all.map(({ kind, revision }) => projectionPart(kind, revision)),
     ];
     this.reducers = reducers;
@@ -64,7 +64,7 @@ export class Code {
   /** Returns the rivals that run the epoch, and would not run `next` in its place. */
   keepersOf(epoch: Epoch, next?: Epoch): Rival[] {
     const runs = ({ parts }: Rival, which: Epoch): boolean => (parts ? hasAll(parts, which) : !this.runs(which));
-    return this.rivals().filter((rival) => runs(rival, epoch) && !(next && runs(rival, next)));
+    return this.rivals().filter((rival) => runs(rival, epoch) && !(mayReplace(epoch, next) && runs(rival, next!)));
   }
 
   isKept(epoch: Epoch, next?: Epoch): boolean {
@@ -82,17 +82,23 @@ export const NO_CODE = new Code({ reducers: [] });
 /** Whether two epochs need the same parts. */
 export const haveSameCode = (a: Epoch, b: Epoch): boolean => hasAll(partsOf(a), b) && hasAll(partsOf(b), a);
 
+/** A worker can run an epoch that lacks one of its projections, but its readers would miss that. */
+const mayReplace = (epoch: Epoch, next: Epoch | undefined): boolean =>
+  next !== undefined && projectedKinds(epoch.revisions).every((kind) => next.revisions.projections?.kinds.has(kind));
+
 const hasAll = (parts: readonly string[], epoch: Epoch): boolean =>
   partsOf(epoch).every((part) => parts.includes(part));
 
 function partsOf({ revisions: { reducers, projections }, notes }: Epoch): string[] {
-  const parts: string[] = [];
-  for (const [domain, revision] of reducers) parts.push(reducerPart(domain, revision), ...digestsIn(notes, domain));
+  const parts = [reducersPart(reducers), ...[...reducers.keys()].flatMap((domain) => digestsIn(notes, domain))];
   for (const [kind, revision] of projections?.kinds ?? []) parts.push(projectionPart(kind, revision));
   if (projections?.kinds.size) parts.push(projections.digest);
   return parts.filter((part) => part !== '');
 }
 
-const reducerPart = (domain: string, revision: number): string => `${domain} ${revision}`;
+/** All are one part, because a further reducer takes its ops away from that of undeclared domains. */
+function reducersPart(revisions: ReducerRevisions): string {
+  return JSON.stringify([...revisions].map(([domain, revision]) => `${domain} ${revision}`).sort());
+}
 
 const projectionPart = (kind: string, revision: number): string => `${kind}@${revision}`;
