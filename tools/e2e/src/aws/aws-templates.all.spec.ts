@@ -12,8 +12,8 @@ import { POLICIES } from '../testing/roles.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 
 const dynamodbTest = serverTests('dynamodb');
-/** `log move` and `log verify` need these. */
-const FOR_COMMANDS = ['relay: dedupe Scan', 'fold-worker: ops BatchGetItem'];
+/** `log move` needs this. */
+const FOR_COMMANDS = ['relay: dedupe Scan'];
 
 const opened: { close(): Promise<unknown> }[] = [];
 const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-aws-'));
