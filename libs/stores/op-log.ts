@@ -132,6 +132,23 @@ export async function openOpLog(
 }
 
 /**
+ * Opens the log of a fold-worker once more, with the checks of a writer. On DynamoDB each append makes those checks, so
+ * `reader` itself is returned.
+ */
+export async function openAppender(config: ReaderConfig, reader: OpLog, dependencies: StoreOptions): Promise<OpLog> {
+  if (config.store === 'dynamodb') return reader;
+  const dynamodb = { ...config.dynamodb, registryTable: '' };
+  const postgres = { ...config.postgres, poolMax: APPENDER_POOL_MAX };
+  const noMetrics = () => ({ round() {}, hole() {}, collision() {} });
+  const opened = await openOpLog({ ...config, readsOnly: false, postgres, dynamodb }, dependencies, noMetrics);
+  // Its appends then fail, and say why.
+  opened.failed?.catch(() => {});
+  return opened;
+}
+
+const APPENDER_POOL_MAX = 2;
+
+/**
  * Makes a relay that keeps running while a move seals its log tell clients why it refuses them, and report that it is
  * not ready.
  */

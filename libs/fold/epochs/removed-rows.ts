@@ -1,5 +1,6 @@
 import type { StoredMark, Views } from '@tidemark/views';
 import { definitionOf, removedIn, definitionIn } from '../totals/revisions.ts';
+import { startsKindOf } from '../projections/emit-starts.ts';
 import { failuresOf } from '../projections/failures.ts';
 
 /**
@@ -37,7 +38,11 @@ export class RemovedRows {
 /** The kinds that may have rows in the epoch although they are not part of it. */
 export function obsoleteKinds({ revisions }: StoredMark): string[] {
   const entry = revisions.totals;
-  const projected = (revisions.projections?.removed ?? []).flatMap((kind) => [kind, failuresOf(kind)]);
+  const projected = (revisions.projections?.removed ?? []).flatMap((kind) => [
+    kind,
+    failuresOf(kind),
+    startsKindOf(kind),
+  ]);
   // A total keeps the rows of a kind that a removed projection had too.
   const states = projected.filter((kind) => !definitionIn({ revisions })?.totals.some(({ name }) => name === kind));
   if (entry === null) return states;

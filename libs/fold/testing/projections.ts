@@ -92,7 +92,7 @@ export class ProjectionRig extends Rig {
   /** `digests` stands for the code of the module, and then for FOLD_SAME_CODE. */
   deploy(module: object, digests = 'a', options: Partial<FoldWorkerOptions> = {}): Deployed {
     const { reducers, projections } = checkedReducers(module, 'module.ts', digests.split(','));
-    const loaded = { reducers: withBuiltIn(reducers), projections, ...options };
+    const loaded = { reducers: withBuiltIn(reducers), projections, openEmitLog: async () => this.opStore, ...options };
     const worker = this.worker({ tables: this.tables, totalWaitMs: 0, ...loaded });
     const { opStore, time: clock } = this;
     const { views = this.views } = options;

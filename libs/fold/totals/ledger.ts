@@ -120,6 +120,12 @@ export class Ledger {
     return changes.length;
   }
 
+  /** Forgets the groups of a fold, with the changes that are not stored. */
+  discard(fold: OrderedFold): void {
+    this.#unwritten.delete(fold);
+    this.#options.groups.forget(fold);
+  }
+
   #groupOf<Group extends Slot>(fold: OrderedFold<Group>, id: string, { value, version }: Member): Group {
     try {
       return fold.groupOf(id, value, version.seq);

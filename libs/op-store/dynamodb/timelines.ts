@@ -9,7 +9,7 @@ import type { OpsTable } from './ops-table.ts';
 
 export interface TimelineOptions {
   readonly table: OpsTable;
-  /** Null if this process does not append, and takes the name from the ops table. */
+  /** Null if this process is no relay. It then takes the name from the ops table, and begins no timeline. */
   readonly registryTable: string | null;
   readonly clock: Clock;
   readonly sleeper: Sleeper;
@@ -161,9 +161,10 @@ export class LogState {
     for (let hasBegun = false, pausedAt = -1; ;) {
       const readAtMs = clock.monotonic();
       const { log, label, opsId } = await this.#look();
+      if (registryTable === null) return this.#follow(log, opsId, readAtMs);
       const changes = log.version > 0n && !hasBegun ? wanted?.(log) : null;
       if (log.opsId === opsId && !log.isPaused && !changes) {
-        const right = { opsId, registryTable: log.version > 0n ? registryTable! : undefined };
+        const right = { opsId, registryTable: log.version > 0n ? registryTable : undefined };
         if (label.opsId !== opsId || label.registryTable !== right.registryTable) await this.#setLabel(right);
         this.#known = { base: log.bases.at(-1) ?? 0n, readAtMs };
         return hasBegun;
@@ -177,6 +178,16 @@ export class LogState {
         pausedAt = await this.#pause(log.bases.length);
       }
     }
+  }
+
+  /** Takes the base of the timeline that relays have begun. */
+  #follow(log: StoredLog, opsId: string, readAtMs: number): false {
+    const { name } = this.#options.table;
+    if (log.opsId !== opsId)
+      throw new Fault('unavailable', `the table "${name}" was restored: start a relay on it first`);
+    if (log.isPaused) throw new Fault('unavailable', 'a relay is beginning a new timeline');
+    this.#known = { base: log.bases.at(-1) ?? 0n, readAtMs };
+    return false;
   }
 
   /** Waits for the whole pause, or until another relay has ended it. */

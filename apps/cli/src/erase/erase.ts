@@ -9,9 +9,11 @@ import {
   hasOwnRecords,
   type Holders,
   type Holdings,
+  fetchEmitted,
   fetchStreamContents,
   type ErasurePart,
   partsOf,
+  partsOfEmitted,
 } from './erase-parts.ts';
 import { effectsOnReceivers } from './receivers.ts';
 import {
@@ -75,6 +77,8 @@ export async function prepareErasure(
 ): Promise<(report: Progress) => Promise<void>> {
   const found = await fetchFound(holders, stream);
   if (!found.some(({ isKnown }) => isKnown)) return async () => {};
+  for (const emitted of found.filter(({ isEmitted }) => isEmitted))
+    complain(`note: the imported events emit again, so ${emitted.stream} and its webhooks get their records once more`);
   await confirm(call, holders, found);
   return async (report) => {
     const oldBytes = await eraseAll(call, holders, found, report);
@@ -82,12 +86,12 @@ export async function prepareErasure(
   };
 }
 
-async function eraseDocuments({ json }: Call, { fold }: Holders, [named, ...rejects]: Found): Promise<void> {
+async function eraseDocuments({ json }: Call, { fold }: Holders, [named, ...others]: Found): Promise<void> {
   if (fold === null) throw usage('give either --documents-only or --no-fold');
   const onOldBytes = (reason: string): never => {
     throw new Problem(`erased, but a file still has the old bytes: ${reason}; run the command again`);
   };
-  for (const { stream } of [named, ...rejects.filter(({ floor }) => floor > 0n)]) {
+  for (const { stream } of [named, ...others.filter(({ floor }) => floor > 0n)]) {
     await withProgress((report) => eraseView(fold, stream, 'last', report, onOldBytes));
     if (json) sayJson({ stream, erased: 'documents, totals and parked ops' });
     else say(`${stream}: its documents and totals have nothing of erased ops`);
@@ -102,7 +106,7 @@ function candidatesOf({ args, values: { table, stream } }: Call, tenant: string)
   return stream !== undefined || parseStreamName(name) !== null ? [name] : [streamName(tenant, name), name];
 }
 
-/** The stream that is meant, and then the stream of its rejects. */
+/** The stream that is meant, and then those of its rejects and of its emitted records. */
 type Found = readonly [Holdings, ...Holdings[]];
 
 async function find(holders: Holders, candidates: readonly string[], report: Progress): Promise<Found> {
@@ -128,7 +132,8 @@ async function find(holders: Holders, candidates: readonly string[], report: Pro
 }
 
 async function fetchFound(holders: Holders, stream: string): Promise<Found> {
-  return [await fetchStreamContents(holders, stream), ...(await rejectsOf(holders, stream))];
+  const contents = await fetchStreamContents(holders, stream);
+  return [contents, ...(await rejectsOf(holders, stream)), ...(await fetchEmitted(holders, stream))];
 }
 
 async function rejectsOf(holders: Holders, stream: string): Promise<Holdings[]> {
@@ -166,10 +171,11 @@ async function eraseAll({ json }: Call, holders: Holders, found: Found, report: 
   const oldBytes = new Set<string>();
   const erasedEarlier = new Map<string, bigint>();
   const onOldBytes = (reason: string) => oldBytes.add(`erased, but a file still has the old bytes: ${reason}`);
-  for (const { stream, isKnown } of found) {
+  for (const { stream, isKnown, isEmitted } of found) {
+    const parts = (isEmitted ? partsOfEmitted : partsOf)(holders, stream, onOldBytes, erasedEarlier);
     // The first rejects may have arrived during the confirmation.
     if (isKnown || (await fetchStreamContents(holders, stream).catch(adding('nothing was erased'))).isKnown)
-      steps.push(...partsOf(holders, stream, onOldBytes, erasedEarlier).map((part) => ({ stream, part })));
+      steps.push(...parts.map((part) => ({ stream, part })));
   }
   for (const [at, { stream, part }] of steps.entries()) {
     const left = steps.slice(at).map((step) => `not finished: ${step.part.name} of ${step.stream}`);

@@ -1,0 +1,107 @@
+import { hash } from 'node:crypto';
+import { type Clock, Fault, LruMap } from '@tidemark/kernel';
+import { Erased, type OpStore, readEmittedEnd, readEmittedList, readEnd } from '@tidemark/op-store';
+import type { StoredMark } from '@tidemark/views';
+import { emittedListName, emittedListOp, emittedOp, emittedTable, parseStreamName, streamName } from '@tidemark/wire';
+import type { EmittedRecord } from './state-fold.ts';
+
+export type EmitLog = Pick<OpStore, 'append' | 'appendIf' | 'ends' | 'floor' | 'readAhead'>;
+
+export interface EmittedTablesOptions {
+  /** Returns the log as a writer opens it. It is called only when there is a record. */
+  readonly openEmitLog?: (() => Promise<EmitLog>) | undefined;
+  readonly timelines?: { readonly base: bigint } | undefined;
+  readonly clock: Clock;
+}
+
+/** What a writer has seen of the erasures. */
+interface Seen {
+  /** The floor of the emitted table. */
+  readonly seenFloor: bigint;
+  /** The end of the last erasure of the source. */
+  readonly erasedThrough: bigint;
+}
+
+const APPEND_OPS_MAX = 500;
+const TABLES_MAX = 10_000;
+
+export const emittedStreamOf = (source: string, kind: string): string =>
+  streamName(parseStreamName(source)!.tenant, emittedTable(kind));
+
+/**
+ * Appends records to their tables (PRJ-5). A record's op id comes from its event and its key, so the log drops repeats.
+ *
+ * No record outlasts an erasure of its source, because the two sides work in opposite orders:
+ *
+ *     worker   list the table ─▶ read its floor ─▶ see that the source is not erased ─▶ append if the floor is the same
+ *     relay    erase the source ─▶ read the list ─▶ erase the table, which raises its floor
+ */
+export class EmittedTables {
+  readonly #options: EmittedTablesOptions;
+  readonly #seen = new LruMap<string, Seen>(TABLES_MAX);
+
+  constructor(options: EmittedTablesOptions) {
+    this.#options = options;
+  }
+
+  /** Stores the records in their order. It is idempotent, and after a fault the first ones may be stored. */
+  async append(source: string, mark: StoredMark, kind: string, records: readonly EmittedRecord[]): Promise<void> {
+    const { openEmitLog, timelines, clock } = this.#options;
+    if (openEmitLog === undefined) throw new Fault('misconfigured', 'this process does not append to the log');
+    const log = await openEmitLog();
+    // A restore may have lost the table's entry in the list.
+    const name = JSON.stringify([source, mark.epoch, kind, String(timelines?.base)]);
+    const seen = this.#seen.get(name) ?? (await this.#prepare(log, source, mark, kind));
+    this.#seen.set(name, seen);
+    const { seenFloor, erasedThrough } = seen;
+    const now = new Date(clock.now()).toISOString();
+    const ops = records.map(({ opId, seq, key, text }) => {
+      const cause = { stream: source, seq, erasedThrough };
+      return { ...emittedOp(emittedTable(kind), idOf(opId, key), text, cause, now), seenFloor };
+    });
+    try {
+      for (let at = 0; at < ops.length; at += APPEND_OPS_MAX)
+        await log.append(emittedStreamOf(source, kind), ops.slice(at, at + APPEND_OPS_MAX));
+    } catch (thrown) {
+      this.#seen.delete(name);
+      throw thrown instanceof Erased ? new Fault('unavailable', 'that table has just been erased') : thrown;
+    }
+  }
+
+  async #prepare(log: EmitLog, source: string, mark: StoredMark, kind: string): Promise<Seen> {
+    const stream = emittedStreamOf(source, kind);
+    await this.#list(log, source, emittedTable(kind));
+    const seenFloor = await log.floor(stream);
+    const { head, cause } = await readEmittedEnd(log, stream);
+    const { erasedThrough } = await readEnd(log, source);
+    if (erasedThrough > (mark.notes?.erasedThrough ?? 0n)) {
+      const fix = `if that lasts, run tidemark erase ${source} --documents-only`;
+      throw new Fault('unavailable', `its states still have erased events: ${fix}`);
+    }
+    if (head > seenFloor && cause?.stream !== source) {
+      const what = `that table has events which did not come from ${source}`;
+      throw new Fault('conflict', `${what}: rename the projection, or run tidemark erase ${stream}`);
+    }
+    // The erasure would take the new records with the old ones.
+    if (cause !== null && cause.erasedThrough < erasedThrough) {
+      const fix = `if that lasts, run tidemark erase ${stream}`;
+      throw new Fault('unavailable', `the erasure of ${source} has not reached that table yet: ${fix}`);
+    }
+    return { seenFloor, erasedThrough };
+  }
+
+  async #list(log: EmitLog, source: string, table: string): Promise<void> {
+    const { tables, head } = await readEmittedList(log, source);
+    if (tables.includes(table)) return;
+    const op = emittedListOp(
+      idOf(String(head), table),
+      [...tables, table],
+      new Date(this.#options.clock.now()).toISOString(),
+    );
+    const { kind } = await log.appendIf(emittedListName(source), [op], head);
+    if (kind !== 'appended') throw new Fault('unavailable', `another worker is changing ${emittedListName(source)}`);
+  }
+}
+
+/** Stored records depend on it, so it must never change. */
+const idOf = (opId: string, key: string): string => hash('sha256', JSON.stringify([opId, key])).slice(0, 32);

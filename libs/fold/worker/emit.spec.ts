@@ -1,0 +1,303 @@
+import { Fault } from '@tidemark/kernel';
+import { SeededRandom } from '@tidemark/kernel/testing';
+import { MemoryViews } from '@tidemark/views/testing';
+import { ReducedRules } from '../move/cell-rules.ts';
+import { moveViews } from '../move/move-views.ts';
+import { repairView, wrongDocuments } from '../operator/verify-view.ts';
+import { checkedReducers } from '../reducers/load.ts';
+import { withBuiltIn } from '../reducers/undeclared.ts';
+import { EMITTED, EmitRig, emitting } from '../testing/emit.ts';
+import { ACCOUNT, type Entry, STREAM } from '../testing/projections.ts';
+import { anEvent } from '../testing/rig.ts';
+import { aTotal, replacing } from '../testing/totals.ts';
+
+const SILENT = { projections: [ACCOUNT] };
+/** It takes `!` like any other entry. */
+const TOLERANT = { fold: (state: string | null, { data }: { data: { add?: string } }) => (state ?? '') + data.add };
+/** It has records where `emitting()` has none, so the op ids do not hide a repeat of history. */
+const LETTERS = {
+  emit: ({ data }: { data: { key: string; after: string | null } }) => ({ told: `${data.key}${data.after}+` }),
+};
+const typo = (): never => {
+  throw new TypeError('a typo');
+};
+
+async function running(entries: string, module = emitting()): Promise<EmitRig> {
+  const rig = new EmitRig();
+  rig.start('old', module, 'a');
+  await rig.post(entries);
+  await rig.run();
+  return rig;
+}
+
+/** Replaces all workers, as on one host. `entries` arrive while none runs. */
+async function restart(rig: EmitRig, module: object, digest: string, entries?: string) {
+  for (const workerId of rig.living.keys()) await rig.stop(workerId);
+  if (entries) await rig.post(entries);
+  const deployed = rig.start(digest, module, digest);
+  await rig.run();
+  return deployed;
+}
+
+async function send(rig: EmitRig, entries: string): Promise<string> {
+  await rig.post(entries);
+  await rig.run();
+  return rig.told();
+}
+
+describe('PRJ-5: while the code stays the same', () => {
+  test('a record becomes an event of the table KIND_emitted, with a document', async () => {
+    const rig = await running('a1 ax b2 a3 b');
+    expect(rig.told()).toBe('a1 b2 a1x3');
+    const { op } = rig.opLog.streams.get(EMITTED)!.ops[1]!;
+    expect(op).toMatchObject({
+      opId: '0f8fb36897e16053d77ae1be0caa8fc7',
+      extra: '{"cause":{"stream":"0.events","seq":3,"erased_through":0}}',
+    });
+    await rig.announce(EMITTED);
+    await rig.run();
+    expect(await rig.living.get('old')!.read('account_emitted', op.opId, EMITTED)).toEqual({ told: 'b2' });
+  });
+
+  test('each record is stored once and in the order of its key, through races, faults and rebuilds', async () => {
+    for (let seed = 1; seed <= 40; seed++) {
+      const random = new SeededRandom(seed);
+      const upTo = (n: number): number => Math.floor(random.fraction() * n);
+      const rig = new EmitRig();
+      let isCalm = false;
+      const disturb = async (): Promise<void> => {
+        for (let turns = upTo(10) === 0 ? upTo(2000) : upTo(5); turns > 0; turns--) await Promise.resolve();
+        if (!isCalm && upTo(25) === 0) throw new Fault('unavailable', 'lost');
+      };
+      const shaky =
+        <Args extends unknown[], Result>(call: (...args: Args) => Promise<Result>) =>
+        (...args: Args) =>
+          disturb().then(() => call(...args).finally(disturb));
+      const { opStore, views: store } = rig;
+      const log = replacing(opStore, { append: shaky(opStore.append.bind(opStore)) });
+      const views = replacing(store, {
+        apply: shaky(store.apply.bind(store)),
+        registers: shaky(store.registers.bind(store)),
+        saveMark: shaky(store.saveMark.bind(store)),
+      });
+      const options = { views, openEmitLog: async () => log, ...(seed % 3 === 0 && { groupBytesMax: 300 }) };
+      const workers = ['x', 'y', 'z'].map((workerId) => rig.start(workerId, emitting(), 'a', options));
+      const states = new Map<string, string>();
+      const expected: string[] = [];
+      const work = async (nth: number): Promise<void> => {
+        for (let tick = 0; tick < 25; tick++) await workers[nth]!.worker.tick();
+      };
+      const post = async (): Promise<void> => {
+        for (let sent = 0; sent < 40; sent++) {
+          const [key, add] = ['abc'[upTo(3)]!, '12xy'[upTo(4)]!];
+          states.set(key, (states.get(key) ?? '') + add);
+          if (/\d/.test(add)) expected.push(key + states.get(key));
+          await rig.post(key + add);
+          if (upTo(15) === 0) rig.setFile(STREAM, { revision: 2 + sent, totals: [aTotal(`t${sent}`)] });
+          await disturb().catch(() => {});
+        }
+      };
+      await Promise.all([post(), work(0), work(1), work(2)]);
+      isCalm = true;
+      await rig.run();
+      const byKey = (records: string[]) => records.toSorted((a, b) => a.charCodeAt(0) - b.charCodeAt(0));
+      expect({ seed, told: byKey(rig.told().split(' ')) }).toEqual({ seed, told: byKey(expected) });
+    }
+  }, 60_000);
+});
+
+describe('PRJ-5: no rebuild repeats history', () => {
+  test('after a change of code and its rollback, and events of the restart are told', async () => {
+    const rig = await running('a1 ax bx');
+    await restart(rig, emitting('', LETTERS), 'b', 'ay b2');
+    expect(rig.told()).toBe('a1 a1xy+ bx2+');
+    await restart(rig, emitting(), 'a', 'a3');
+    expect([rig.told(), await rig.epochsOf()]).toEqual(['a1 a1xy+ bx2+ a1xy3', [3, undefined]]);
+  });
+
+  test('in a rolling update, where the new code emits only what the old workers have left', async () => {
+    const rig = await running('a1 ax');
+    const { worker } = rig.start('new', emitting('', LETTERS), 'b');
+    expect(await send(rig, 'ay a2')).toBe('a1 a1xy2');
+    expect(await worker.succession.findHold()).toBeNull();
+    // The old worker stalls, and the build passes it.
+    rig.living.delete('old');
+    expect(await send(rig, 'az a3')).toBe('a1 a1xy2');
+    await rig.stop('old');
+    await rig.run();
+    expect([rig.told(), await rig.epochsOf()]).toEqual(['a1 a1xy2 a1xy2z+ a1xy2z3+', [2, undefined]]);
+  });
+
+  test('nor does a rollout emit that is cancelled', async () => {
+    const rig = await running('a1 b!');
+    const old = rig.living.get('old')!;
+    rig.living.delete('old');
+    rig.start('new', emitting('', { ...LETTERS, ...TOLERANT }), 'b');
+    expect(await send(rig, 'ax a2')).toBe('a1');
+    await rig.stop('new');
+    rig.living.set('old', old);
+    await rig.run();
+    expect([rig.told(), await rig.epochsOf()]).toEqual(['a1 a1x2', [1, undefined]]);
+  });
+
+  test('after a void that would give old events a record', async () => {
+    const module = emitting('', { emit: ({ data }) => (data.after === 'y' ? { told: data.key } : null) });
+    const rig = await running('ax ay bx', module);
+    rig.setFile(STREAM, { revision: 2, void: [voidOf('x')] });
+    await rig.run();
+    expect([await rig.living.get('old')!.read('account', 'a'), await send(rig, 'by')]).toEqual(['y', 'b']);
+  });
+
+  test('after a move, a verification or a repair', async () => {
+    const rig = await running('a1 a2', SILENT);
+    await restart(rig, emitting(), 'b', 'a3');
+    await rig.stop('b');
+    await rig.post('a4');
+    const { reducers: own, projections } = checkedReducers(emitting(), 'module.ts', ['b']);
+    const reducers = withBuiltIn(own);
+    const parts = { opStore: rig.opStore, views: rig.views, reducers, projections, clock: rig.time };
+    expect(await wrongDocuments({ ...parts, scratch: new MemoryViews(), async folded() {} }, STREAM)).toEqual([]);
+    await repairView(parts, STREAM);
+    const views = new MemoryViews();
+    await moveViews({ source: rig.views, target: views, rules: new ReducedRules(rig.opStore, reducers) });
+    expect(rig.told()).toBe('a123');
+    rig.start('moved', emitting(), 'b', { views });
+    expect(await send(rig, 'a5')).toBe('a123 a1234 a12345');
+  });
+
+  test.each([
+    ['gains emit', SILENT],
+    ['is new', { projections: [{ ...ACCOUNT, kind: 'other' }] }],
+    ['is the first of its table', { projections: [] }],
+  ])('a projection that %s begins at the present, also if its build takes long', async (_, before) => {
+    const rig = await running(`${'cx c1 '.repeat(20)}a1 b!`, before);
+    await rig.stop('old');
+    await rig.start('new', emitting('', TOLERANT), 'b').worker.tick();
+    expect(await send(rig, 'a2 b3')).toBe('a12 b!3');
+  });
+
+  test('empty views emit from the cause of the newest record', async () => {
+    const rig = await running('a1 b1', SILENT);
+    await restart(rig, emitting(), 'b', 'a2');
+    await rig.stop('b');
+    await rig.post('b2');
+    rig.start('second', emitting(), 'b', { views: new MemoryViews() });
+    await rig.run();
+    expect(rig.told()).toBe('a12 b12');
+  });
+
+  test('after a restore, resent events emit again under their op ids, from the right states', async () => {
+    const lost = await running('a1 a2 a3');
+    const rig = new EmitRig();
+    const [events, records] = [STREAM, EMITTED].map((stream) => lost.opLog.streams.get(stream)!.ops);
+    await rig.append(STREAM, events![0]!.op);
+    await rig.append(EMITTED, records![0]!.op);
+    rig.opStore.givenHeads.set(STREAM, 1000n);
+    await rig.append(STREAM, events![1]!.op, events![2]!.op);
+    await rig.announce(STREAM);
+    const jumps = async (_: string, after: bigint) => (after < 1000n ? [[2n, 1000n] as const] : []);
+    rig.start('new', emitting(), 'a', { views: lost.views, timelines: { base: 1000n, async refresh() {}, jumps } });
+    await rig.run();
+    const idsIn = ({ opLog }: EmitRig) => opLog.streams.get(EMITTED)!.ops.map(({ op }) => op.opId);
+    expect([rig.told(), idsIn(rig)]).toEqual(['a1 a12 a123', idsIn(lost)]);
+  });
+});
+
+describe('PRJ-5: a refused state emits nothing, and its repair emits what was held back', () => {
+  test('a key that has failed in fold', async () => {
+    const rig = await running('a1 a! a2 b1');
+    expect(rig.told()).toBe('a1 b1');
+    await restart(rig, emitting('+', TOLERANT), 'b', 'a3');
+    expect(rig.told()).toBe('a1 b1 a1!2+ a1!23+');
+  });
+
+  test('a key whose event is voided', async () => {
+    const rig = await running('a1 a! a2 b1');
+    rig.setFile(STREAM, { revision: 2, void: [voidOf('!')] });
+    expect(await send(rig, 'a3')).toBe('a1 b1 a12 a123');
+  });
+
+  test('a key that has failed in emit', async () => {
+    const rig = await running('a1 a2', emitting('', { emit: typo }));
+    expect(await rig.living.get('old')!.read('account', 'a')).toMatch(/lacks the event "e1".*a typo/);
+    await restart(rig, emitting(), 'b');
+    expect(rig.told()).toBe('a1 a12');
+  });
+
+  test('a kind after an event whose keys are unknown', async () => {
+    const rig = await running('a1  a2 b1');
+    expect(await send(rig, 'b2')).toBe('a1');
+    await restart(rig, emitting('', { key: ({ data }: { data: Entry }) => data.account ?? null }), 'b');
+    expect(rig.told()).toBe('a1 a12 b1 b12');
+  });
+
+  test.each([
+    ['key', { key: typo }],
+    ['fold', { fold: typo }],
+  ])(
+    'a revision whose %s fails on old events holds back no history, and loses no earlier failure',
+    async (_, broken) => {
+      const rig = await running('ax b1 b! b2');
+      await restart(rig, emitting('', broken), 'b', 'ay');
+      await restart(rig, emitting('', broken), 'c');
+      await restart(rig, emitting('', { ...TOLERANT, ...LETTERS }), 'd');
+      expect(rig.told()).toBe('b1 b1!+ b1!2+ axy+');
+    },
+  );
+
+  test('a table whose file does not state "ordered"', async () => {
+    const rig = await running('a1');
+    rig.setFile(STREAM, { ordered: undefined });
+    expect([await send(rig, 'a2 b1'), await rig.countedEvents()]).toEqual(['a1', 3]);
+    rig.setFile(STREAM);
+    await rig.run();
+    expect(rig.told()).toBe('a1 a12 b1');
+  });
+});
+
+describe('PRJ-5: a worker that cannot emit says why, pauses its projections, and loses no record', () => {
+  async function expectPause(rig: EmitRig, reason: RegExp, repair: () => unknown): Promise<void> {
+    const [{ worker, read }] = rig.living.values() as unknown as [ReturnType<EmitRig['start']>];
+    await send(rig, 'a1 a2 b1');
+    expect([await rig.countedEvents(), worker.status().pending]).toEqual([3, 0]);
+    expect(worker.status().mismatches).toEqual([expect.stringMatching(reason)]);
+    expect(await read('account', 'a')).toMatch(reason);
+    await repair();
+    await rig.run();
+    expect([rig.told(), await read('account', 'a'), worker.status().mismatches]).toEqual(['a1 a12 b1', '12', []]);
+  }
+
+  test('without the right to append', async () => {
+    const rig = new EmitRig();
+    let mayAppend = false;
+    const openEmitLog = async () => (mayAppend ? rig.opStore : Promise.reject(new Fault('misconfigured', 'denied')));
+    rig.start('worker', emitting(), 'a', { openEmitLog });
+    await expectPause(rig, /account can emit to 0.account_emitted: denied/, () => (mayAppend = true));
+  });
+
+  test('if the table has a file', async () => {
+    const rig = new EmitRig();
+    rig.setFile(EMITTED);
+    rig.start('worker', emitting(), 'a');
+    await expectPause(rig, /that table has a file/, () => rig.tables.put(EMITTED, null));
+  });
+
+  test('if the table has other events', async () => {
+    const rig = new EmitRig();
+    await rig.append(EMITTED, anEvent('own', 1));
+    rig.start('worker', emitting(), 'a');
+    await expectPause(rig, /events which did not come from 0.events/, () => rig.opStore.erase(EMITTED));
+  });
+
+  test('while a worker without emit never opens the log for appends', async () => {
+    const rig = new EmitRig();
+    const openEmitLog = jest.fn();
+    const { read } = rig.start('worker', SILENT, 'a', { openEmitLog });
+    await send(rig, 'a1');
+    expect([await read('account', 'a'), openEmitLog.mock.calls]).toEqual(['1', []]);
+  });
+});
+
+function voidOf(add: string) {
+  return { where: JSON.stringify({ add }), arrivedFrom: null, arrivedTo: '9999-01-01T00:00:00.000Z' };
+}
