@@ -27,6 +27,11 @@ const REDUCER = `reducers: [{ domain: 'event', revision: 1, kinds: ['calls'], re
   changes: [{ effect: 'register', kind: 'calls', id: op.targetId, field: 'body', shape: 'register', member: '',
     rule: 'higher', value: '"' + RATE + '"', version: { rank: 0n, lamport: seq, site: 0n, seq } }] }) }]`;
 
+const TOTALS = {
+  per_customer: { by: ['customer'], sum: ['seconds'] },
+  usage: { by: ['customer', { field: 'time', every: 'day' }], sum: ['seconds'] },
+};
+
 class RolloutSite {
   readonly site: CallsSite;
   sent = 0;
@@ -34,7 +39,7 @@ class RolloutSite {
 
   static async on(store: Store, members = PROJECTION, table: object = { ordered: true }): Promise<RolloutSite> {
     const site = await CallsSite.on(store, servers);
-    site.writeTable(table);
+    site.writeTable({ id_field: 'event_id', require_id: true, totals: TOTALS, ...table });
     await site.start(['relay', 'ingest']);
     return new RolloutSite(site, members);
   }
@@ -62,7 +67,8 @@ class RolloutSite {
   }
 
   async send(count: number): Promise<void> {
-    await this.site.send(calls(this.sent, (this.sent += count)));
+    const events = calls(this.sent, (this.sent += count));
+    await this.site.send(events.map((event) => ({ ...event, time: '2025-01-10T12:00:00Z' })));
     await untilPasses(async () =>
       expect(await this.site.get('relay', '/v1/intake?wait=5')).toMatchObject({ pending: 0 }),
     );
@@ -118,6 +124,13 @@ test.each(['sqlite', 'postgres', 'dynamodb'] as const)(
     );
     await site.tidemark('doctor', '--strict');
     expect(await site.run('query', 'calls', 'per_customer', '--strict')).toMatchObject({ code: 0, stderr: '' });
+    await site.tidemark('invoice', 'calls', 'usage', 'invoices', '--by=customer', '--month=2025-01', '--first');
+    for (const { url } of [first, canary]) {
+      const alerting = /^tidemark_fold_(oldest_seconds|mismatches|failed_projections)\b.* 0$/gm;
+      await untilPasses(async () =>
+        expect((await (await fetch(`${url}/metrics`)).text()).match(alerting)).toHaveLength(3),
+      );
+    }
     await rollout.underLoad(canary, first.process.stop());
     await rollout.untilRate(canary, 2);
 
