@@ -59,6 +59,17 @@ test('OPS-2: a file is read in UTF-8, with or without a byte order mark, and ref
   ]);
 });
 
+test('PRJ-4: a file that is edited just after the module has read it does not lend its digest to the old code', () => {
+  const source = `import fs from 'node:fs';
+    const file = new URL('price.txt', import.meta.url);
+    fs.readFileSync(file);
+    if (!process.send) fs.writeFileSync(file, '25');
+    export default { projections: [] };`;
+  const module = project('edited', { 'module.mjs': source, 'price.txt': '10' });
+  const [first, second] = [open(module), open(module)].map(([opened]) => opened!.codeDigest);
+  expect(first).not.toBe(second);
+});
+
 /** Writes a project, and returns its module. */
 function project(name: string, files: Record<string, string>): string {
   for (const [file, text] of Object.entries(files)) write(`${name}/${file}`, text);
