@@ -23,7 +23,7 @@ export async function checkModule(env: NodeJS.ProcessEnv, readsAll: boolean): Pr
     return [...noteRebuilds(forecasts, readsAll ? Infinity : NAMED_MAX), ...warnOfRefusals(forecasts)];
   } catch (thrown) {
     const what = `FOLD_REDUCERS was not compared with the views: ${messageOf(thrown)}`;
-    return [skipped('fold', what, 'run this with the settings of the fold-worker')];
+    return [skipped('fold', what, 'run this with the settings and permissions of the fold-worker')];
   }
 }
 

@@ -1,5 +1,5 @@
 /** Rolling updates of the module in FOLD_REDUCERS, on the built services. */
-import { LAST_RELEASE } from '@tidemark/tools-services';
+import { LAST_RELEASE, roleKey } from '@tidemark/tools-services';
 import type { Store } from '../model/model.ts';
 import { CallsSite, calls } from '../partitions/job.ts';
 import { untilPasses, untilReady } from '../testing/deployment.ts';
@@ -52,7 +52,12 @@ class RolloutSite {
   /** Makes it the module of the command, and of the workers that start from now on. Only its package differs. */
   useRate(rate: number): void {
     const { site } = this;
-    site.write(`${rate}/node_modules/rates/package.json`, { name: 'rates', version: `${rate}.0.0`, type: 'module' });
+    site.write(`${rate}/node_modules/rates/package.json`, {
+      name: 'rates',
+      version: `${rate}.0.0`,
+      type: 'module',
+      main: 'index.js',
+    });
     site.write(`${rate}/node_modules/rates/index.js`, `export const RATE = ${rate};`);
     const source = `import { RATE } from 'rates';\nexport default { ${this.#members} };`;
     site.set({ FOLD_REDUCERS: site.write(`${rate}/module.mjs`, source) });
@@ -113,17 +118,19 @@ test.each(['sqlite', 'postgres', 'dynamodb'] as const)(
     const first = await rollout.deploy(1);
     await rollout.send(30);
     await rollout.untilRate(first, 1);
-    expect(await site.tidemark('doctor', '--strict')).not.toContain('FOLD_REDUCERS');
+    site.set({ AWS_ACCESS_KEY_ID: roleKey(['FoldWorker']) });
+    const findings = async () => (await site.tidemark('doctor')).match(/^(?!ok)\w+ +fold .*/gm);
+    expect(await findings()).toBeNull();
     rollout.useRate(2);
-    expect(await site.tidemark('doctor', '--strict')).toMatch(/note .* rebuilds 1 stream with 30 ops: 0.calls \(30\)/);
+    expect(await findings()).toEqual([like(/^note .* rebuilds 1 stream with 30 ops: 0.calls \(30\)/)]);
 
     const canary = await rollout.underLoad(first, rollout.deploy(2));
     expect(await rollout.read(canary)).toEqual({ rate: 1, warning: EARLIER });
     expect(await site.tidemark('status')).toMatch(
       /rebuild of 0.calls is shown once the workers .* have stopped: \S+\n/,
     );
-    await site.tidemark('doctor', '--strict');
-    expect(await site.run('query', 'calls', 'per_customer', '--strict')).toMatchObject({ code: 0, stderr: '' });
+    expect((await findings())!.filter((line) => !line.startsWith('note'))).toEqual([]);
+    await site.tidemark('query', 'calls', 'per_customer', '--strict');
     await site.tidemark('invoice', 'calls', 'usage', 'invoices', '--by=customer', '--month=2025-01', '--first');
     for (const { url } of [first, canary]) {
       const alerting = /^tidemark_fold_(oldest_seconds|mismatches|failed_projections)\b.* 0$/gm;
