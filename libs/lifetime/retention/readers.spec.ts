@@ -41,10 +41,12 @@ test('LIF-4: a page that always fails does not end the reports of the pages befo
 async function openFolded(
   notes: Partial<MarkNotes>,
   flush = async (): Promise<void> => {},
+  prepare = async (_: Rig): Promise<unknown> => null,
 ): Promise<() => Promise<bigint>> {
   const rig = await new Rig(sqlitePlace()).open();
+  await prepare(rig);
   await rig.push(9, 'op', 's');
-  await rig.retain({ streams: ['s'], ops: 1 });
+  await rig.retain({ streams: ['s'], ops: 100 });
   const state = { stream: 's', mark: { watermark: { foldedThrough: 9n }, notes }, build: null } as ViewState;
   const views = { marks: async (after: string | null) => (after === null ? [state] : []), marksOf: async () => [] };
   const reporter = new FoldReporter(rig.parts, 'f', { ...views, flush });
@@ -59,6 +61,19 @@ test.each([
   [0n, { lostCommits: { from: 5n, to: 7n } }],
 ])('LIF-28: a fold releases %p ops to retention if its mark notes %p', async (through, notes) => {
   const report = await openFolded(notes);
+  expect([await report(), await report()]).toEqual([0n, through]);
+});
+
+test.each([
+  ['has not followed it yet', {}, false, 4n],
+  ['has followed it', { erasedThrough: 4n }, false, 9n],
+  ['does not follow it, because an earlier release made it', {}, true, 9n],
+])('ERA-1: a fold keeps the ops after an erasure only until it follows: it %s', async (_, notes, isOld, through) => {
+  const report = await openFolded(notes, undefined, async (rig) => {
+    await rig.push(4, 'erased');
+    await rig.parts.database.erase('s');
+    if (isOld) await rig.place.sql('UPDATE stream_erasures SET erased_at = erased_at / 1000');
+  });
   expect([await report(), await report()]).toEqual([0n, through]);
 });
 

@@ -1,5 +1,5 @@
 import { asFault, Fault, highest, lowest } from '@tidemark/kernel';
-import type { StreamLifetime, StreamOrder } from '@tidemark/op-store';
+import type { StreamEnd, StreamLifetime, StreamOrder } from '@tidemark/op-store';
 import { awaitsTimeline, type ViewState, type Views, type StoredMark } from '@tidemark/views';
 import { changeEach, readLifetimes, restingPagesOf } from '../pages.ts';
 import { changeLog, changeStream, enabledLog, type LifetimeOptions } from '../options.ts';
@@ -210,6 +210,8 @@ export class FoldReporter {
     for (const { stream, mark } of page) if (awaitsTimeline(mark, this.#base)) reached.set(stream, 0n);
     const reportedIn = ({ folds }: StreamLifetime) => folds.find((fold) => fold.name === name)?.through ?? 0n;
     const states = await readLifetimes(this.#options, [...reached.keys()]);
+    for (const { stream, erasedThrough } of await this.#findErasuresToFollow(page, states))
+      reached.set(stream, lowest(reached.get(stream)!, erasedThrough));
     await changeEach(this.#options, states, (state, stream) => {
       const through = lowest(reached.get(stream)!, this.#before.get(stream) ?? reportedIn(state));
       if (state.version === 0n || through === reportedIn(state)) return null;
@@ -220,5 +222,18 @@ export class FoldReporter {
       if (state.version > 0n && now !== reportedIn(state)) this.#before.set(stream, now);
       else this.#before.delete(stream);
     }
+  }
+
+  /** To follow an erasure, a fold needs all ops after it, even those that it has folded already. */
+  async #findErasuresToFollow(
+    page: readonly ViewState[],
+    states: ReadonlyMap<string, StreamLifetime>,
+  ): Promise<StreamEnd[]> {
+    const missed = page.filter(({ stream, mark }) => {
+      const { erasedThrough, ruleDeletedThrough } = states.get(stream)!;
+      return erasedThrough > (mark.notes?.erasedThrough ?? 0n) && erasedThrough >= ruleDeletedThrough;
+    });
+    const ends = missed.length > 0 ? await this.#options.database.ends(missed.map(({ stream }) => stream)) : [];
+    return ends.filter(({ endsViews }) => endsViews);
   }
 }
