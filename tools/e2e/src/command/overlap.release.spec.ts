@@ -87,7 +87,8 @@ describe('a plain import', () => {
       site.write('hour.csv', csvOf(`2026-04-05T0${hour}:10:00Z,acme,${cost}`));
       return site.command('ingest hour.csv --table hourly');
     };
-    for (const hour of [1, 2, 3]) expect(await importHour(hour, 1)).toMatchObject({ code: 0, stderr: '' });
+    // The job of the last hour runs twice.
+    for (const hour of [1, 2, 3, 3]) expect(await importHour(hour, 1)).toMatchObject({ code: 0, stderr: '' });
     expect(await site.bill('hourly')).toEqual([like(/acme,3,3$/)]);
     expect(await importHour(3, 2)).toMatchObject({ code: 1, stderr: like(/ 1 earlier row /) });
   });
