@@ -49,8 +49,18 @@ test('SEC-1: under another host name only probes, metrics and signed posts pass'
   expect(await guard.check(proxied('/metrics'), faultResponse)).toMatchObject({ status: 503 });
 });
 
+test.each([
+  ['1.0', { host: '127.0.0.1:8788' }, 503],
+  ['1.0', { host: '127.0.0.1:8788', 'x-forwarded-for': '127.0.0.1' }, 200],
+  ['1.0', {}, 200],
+  ['1.1', { host: '127.0.0.1:8788' }, 200],
+])('SEC-1: HTTP/%s with the headers %j, as nginx sends them, gets a %d', async (httpVersion, headers, status) => {
+  const request = { routeOptions: { url: '/v1/ingest' }, headers, raw: { httpVersion } } as unknown as FastifyRequest;
+  expect((await new LocalGuard(new ManualTime()).check(request, faultResponse))?.status ?? 200).toBe(status);
+});
+
 const proxied = (url: string) =>
-  ({ routeOptions: { url }, headers: { 'x-forwarded-for': '203.0.113.7' } }) as unknown as FastifyRequest;
+  ({ routeOptions: { url }, raw: {}, headers: { 'x-forwarded-for': '203.0.113.7' } }) as unknown as FastifyRequest;
 
 test('SEC-1: a proxied request gets a 503 that names the setting, and a warning stays for a minute', async () => {
   const time = new ManualTime();

@@ -23,6 +23,8 @@ beforeAll(async () => {
         listen ${address};
         limit_req zone=callers burst=10 nodelay;
         limit_req_status 429;
+        proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;
+        location /bare/ { proxy_set_header X-Forwarded-For ""; proxy_pass ${site.urls.relay}/; }
         ${NAMES.map((name) => `location /${name}/ { proxy_pass ${site.urls[name]}/; }`).join('\n')}
       }`,
   );
@@ -30,6 +32,15 @@ beforeAll(async () => {
 afterAll(async () => {
   if (gateway?.kind === 'started') await gateway.server.stop();
   await site.remove();
+});
+
+test('SEC-1: a service without authentication refuses an nginx that names no client', async () => {
+  if (gateway.kind === 'absent') return skipped('a bare nginx', gateway.reason);
+  const { endpoint } = gateway;
+  const statusOf = async (route: string) => (await fetch(`${endpoint}/${route}`)).status;
+  expect([await statusOf('bare/v1/streams'), await statusOf('bare/livez')]).toEqual([503, 200]);
+  // A restart ends the warning about that request, which would fail `doctor --strict`.
+  await site.switchTo(current, ['relay']);
 });
 
 test.each([
