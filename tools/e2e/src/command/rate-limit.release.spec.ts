@@ -1,7 +1,7 @@
 // The command behind an nginx that allows five requests a second to all services together.
 import { type Service, startGateway } from '@tidemark/tools-services';
 import { skipped } from '@tidemark/tools-services/testing';
-import { Deployment } from '../testing/deployment.ts';
+import { Deployment, untilPasses } from '../testing/deployment.ts';
 import { current } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
 
@@ -34,15 +34,6 @@ afterAll(async () => {
   await site.remove();
 });
 
-test('SEC-1: a service without authentication refuses an nginx that names no client', async () => {
-  if (gateway.kind === 'absent') return skipped('a bare nginx', gateway.reason);
-  const { endpoint } = gateway;
-  const statusOf = async (route: string) => (await fetch(`${endpoint}/${route}`)).status;
-  expect([await statusOf('bare/v1/streams'), await statusOf('bare/livez')]).toEqual([503, 200]);
-  // A restart ends the warning about that request, which would fail `doctor --strict`.
-  await site.switchTo(current, ['relay']);
-});
-
 test.each([
   'ingest events.ndjson --wait',
   'doctor --strict',
@@ -56,4 +47,13 @@ test.each([
   await site.tidemark('context', 'set', 'limited', ...NAMES.flatMap((name) => [`--${name}`, `${endpoint}/${name}`]));
   await Promise.all(Array.from({ length: 20 }, () => fetch(`${endpoint}/relay/livez`, { method: 'HEAD' })));
   expect(await site.tidemark(...command.split(' '), '--context', 'limited')).not.toContain('Too Many Requests');
+});
+
+// This comes last, because the refusal leaves a warning. It repeats its requests until the rate limit lets them pass.
+test('SEC-1: a service without authentication refuses an nginx that names no client', async () => {
+  if (gateway.kind === 'absent') return skipped('a bare nginx', gateway.reason);
+  const { endpoint } = gateway;
+  const statusOf = async (route: string) => (await fetch(`${endpoint}/${route}`)).status;
+  await untilPasses(async () => expect(await statusOf('bare/v1/streams')).toBe(503));
+  await untilPasses(async () => expect(await statusOf('bare/livez')).toBe(200));
 });
