@@ -96,7 +96,6 @@ function leaveTitle(id) {
 function newRow(id) {
   const row = template.content.firstElementChild.cloneNode(true);
   const [done, title, cross] = row.querySelectorAll('input, textarea, button');
-  done.onchange = () => edit(() => view.set(id, 'done', done.checked));
   title.oninput = () => edit(() => typeTitle(id, title.value));
   title.onblur = () => leaveTitle(id);
   title.onkeydown = (event) => {
@@ -106,15 +105,17 @@ function newRow(id) {
     event.preventDefault();
     saveTitle(id);
   };
-  // Leaving a title can change its height, and move a control away from the pointer. So the focus moves on release.
-  for (const control of [done, cross]) {
-    control.onmousedown = (event) => event.preventDefault();
-    control.onmouseup = () => control.focus();
-  }
+  // Leaving a title can change its height, and move a control away from the pointer. So the focus waits for the click.
+  done.onmousedown = cross.onmousedown = (event) => event.preventDefault();
+  done.onchange = () => {
+    edit(() => view.set(id, 'done', done.checked));
+    done.focus();
+  };
   cross.onclick = ({ detail }) => {
     // The second half of a double click lands on the row that has moved up.
     if (detail > 1) return;
     drafts.delete(id);
+    cross.focus();
     edit(() => view.remove(id));
   };
   rows.set(id, row);

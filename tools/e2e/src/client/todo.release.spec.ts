@@ -213,6 +213,21 @@ describe('with the cursor left in a title', () => {
     await there.waitForSelector(`${box('Salt')}:checked`);
   });
 
+  pairTest('typing replaces a title that was selected by dragging onto a control', async (here, there) => {
+    for (const [control, x, title] of [
+      ['button', 1, 'Green tea'],
+      ['input', 200, 'Black tea'],
+    ] as const) {
+      await here.hover(TITLE, { position: { x, y: 20 } });
+      await here.mouse.down();
+      await here.hover(`li ${control}`);
+      await here.mouse.up();
+      await here.keyboard.type(`${title}\n`);
+      expect(await titlesOn(here)).toEqual([title]);
+    }
+    await showsTitles(there, ['Black tea']);
+  });
+
   pairTest('a new item of a long list is in view with the form, in its own direction', async (here) => {
     for (let nth = 0; nth < 15; nth++) await write(here, `Item ${nth}`);
     await here.keyboard.type('שמן זית\n');

@@ -66,6 +66,8 @@ export interface Page {
   route(url: string | RegExp, handle: (request: { continue(): Promise<void> }) => Promise<void>): Promise<unknown>;
   click(selector: string, options?: { readonly force: true }): Promise<void>;
   dblclick(selector: string): Promise<void>;
+  hover(selector: string, options?: { readonly position: { x: number; y: number } }): Promise<void>;
+  readonly mouse: { down(): Promise<void>; up(): Promise<void> };
   inputValue(selector: string): Promise<string>;
   fill(selector: string, text: string): Promise<void>;
   selectOption(selector: string, label: string): Promise<unknown>;
