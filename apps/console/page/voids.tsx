@@ -44,7 +44,7 @@ export function VoidsNotice({ tenant, table }: Topic) {
   if (length === 0) return null;
   return (
     <p class="notice" aria-label="Voids">
-      Records include voided events, which no longer count, and are not marked here. Compare them with{' '}
+      Voided events no longer count, but stay among the records, and are not marked here. Compare a record with{' '}
       <a href={path`#/tables/${tenant}/${table}`}>the table's {counted(length, 'void')}</a>.
     </p>
   );
