@@ -87,6 +87,7 @@ test.each([
   ['a decimal comma', '5|1250,50', typed(suggestType('number')), /0.csv:3: .*"1250,50".*give --decimal comma/],
   ['a word among numbers', '5|#DIV/0!', typed(suggestType('number')), /"#DIV\/0!" .* is not a number/],
   ['a word in an untyped column', '5|7|about 12', ORDERED, /--numbers n/],
+  ['more missing values than numbers', 'NA|30|NULL|5|NA', ORDERED, /--numbers n/],
   ['a word that made the column text', '5|7|#DIV/0!', typed(suggestType('string')), /--numbers n/],
   ['amounts with a currency', '$12|1,250.50', typed(suggestType(['string', 'null'])), /--numbers n/],
   ['a schema without the column', '5|7', { ...ORDERED, schema: { properties: { id: {} } } }, /--numbers n/],
@@ -111,6 +112,8 @@ test('a text in JSON is refused only where the schema expects a number', async (
   });
   expect(await ingest(content, '--accept text', unordered)).toMatchObject({ code: 0 });
   expect(await ingest(content)).toMatchObject({ code: 0 });
+  const empty = await ingest('{"id":"a","n":""}\n', '', unordered);
+  expect(empty).toMatchObject({ code: 1, stderr: like(/"" .* is not a number/), stored: [] });
 });
 
 test('--numbers chooses the amounts, and a table with rows is first advised to keep its text', async () => {

@@ -1,5 +1,5 @@
 import type { JsonObject } from '@tidemark/wire';
-import { findDecimalMarks, parseNumber } from '../input/csv/cells.ts';
+import { findDecimalMarks, MISSING, parseNumber } from '../input/csv/cells.ts';
 import type { CsvColumn } from '../input/csv/columns.ts';
 import { splitMoney } from '../input/money.ts';
 import { shortened } from '../kit/terminal.ts';
@@ -9,6 +9,8 @@ import type { InputOptions, Place } from './upload.ts';
 interface CellCounts {
   numbers: number;
   words: number;
+  /** Whether a cell such as NA stands for a missing value. Events without an amount may be the most. */
+  hasMissing: boolean;
   /** Whether a cell has a leading zero, as no amount has. */
   hasCode: boolean;
 }
@@ -25,18 +27,19 @@ export class TextNumbers {
     this.#table = table;
     this.#reading = reading;
     const others = columns.filter(({ isId }) => !isId);
-    this.#counts = new Map(others.map((column) => [column, { numbers: 0, words: 0, hasCode: false }]));
+    this.#counts = new Map(others.map((column) => [column, { numbers: 0, words: 0, hasMissing: false, hasCode: false }]));
   }
 
   add({ file, line }: Place, record: JsonObject): void {
     for (const [{ name, type }, counts] of this.#counts) {
       const value = record.members.get(name);
-      const cell = typeof value === 'string' ? value.trim() : '';
-      if (cell === '') continue;
+      if (typeof value !== 'string') continue;
+      const cell = value.trim();
       if (type.types.includes('number')) this.unread ??= `${file}:${line}: ${this.#explain(name, cell)}`;
+      else if (MISSING.test(cell)) counts.hasMissing = true;
       else if (/^0\d+$/.test(cell)) counts.hasCode = true;
       else if (findDecimalMarks(splitMoney(cell).number).length > 0) counts.numbers++;
-      else counts.words++;
+      else if (cell !== '') counts.words++;
     }
   }
 
@@ -47,10 +50,10 @@ export class TextNumbers {
     return numeric.filter(([column, counts]) => !this.#isMeantAsText(column, counts)).map(([{ name }]) => name);
   }
 
-  #isMeantAsText({ name, type }: CsvColumn, { words }: CellCounts): boolean {
+  #isMeantAsText({ name, type }: CsvColumn, { words, hasMissing }: CellCounts): boolean {
     const schemas = propertiesOf(this.#table.schema).get(name) ?? [];
     // `table add --from` also suggests text for numbers with a word among them, and text or null for amounts like $12.
-    const mayBeAmounts = type.allowsText === true && (words > 0 || type.empty === 'null');
+    const mayBeAmounts = type.allowsText === true && (words > 0 || hasMissing || type.empty === 'null');
     return schemas.flatMap(typesIn).includes('string') && !mayBeAmounts;
   }
 
