@@ -1,3 +1,4 @@
+import { until } from '@tidemark/kernel/testing';
 import { anOp } from '@tidemark/op-store/testing';
 import { startFold } from './testing/fold.ts';
 
@@ -46,6 +47,19 @@ test('FLD-8: min_op waits until the op with that id is folded, even if it is not
   await fold.worker.tick();
   expect(await waiting).toContain('"folded_through":1');
   expect(await text('documents/events/a?min_op=a-0')).toContain('"id":"a"');
+});
+
+test('the relays hear once of a reader who waits for an op that the log lacks, and of no other', async () => {
+  await get('watermark?min_op=a-0&wait=0');
+  const waiting = text('watermark?min_op=b-0&wait=50');
+  await until(() => fold.awaited.length > 0);
+  for (const id of ['a', 'b']) {
+    await append(id);
+    await fold.worker.tick();
+  }
+  await waiting;
+  await get('watermark?min_op=a-0&wait=50');
+  expect(fold.awaited).toEqual(['0.events']);
 });
 
 test.each(['min_seq=1', 'min_op=a-0'])('FLD-8: a wait ends when the reader disconnects (%s)', async (how) => {

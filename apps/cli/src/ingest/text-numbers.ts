@@ -27,7 +27,9 @@ export class TextNumbers {
     this.#table = table;
     this.#reading = reading;
     const others = columns.filter(({ isId }) => !isId);
-    this.#counts = new Map(others.map((column) => [column, { numbers: 0, words: 0, hasMissing: false, hasCode: false }]));
+    this.#counts = new Map(
+      others.map((column) => [column, { numbers: 0, words: 0, hasMissing: false, hasCode: false }]),
+    );
   }
 
   add({ file, line }: Place, record: JsonObject): void {
