@@ -8,8 +8,8 @@ const QUIET_MS = 60_000;
  * far less in large transactions. But whoever writes a few ops meanwhile has to wait for such a transaction. So batches
  * are large only while no other stream has small writes.
  *
- * Batches do not grow on DynamoDB, or in a rebuild. With retention or an archive, appends grow only in a log with
- * packs, because other cuts would fall behind.
+ * Batches do not grow on DynamoDB, or in a rebuild without projections. With retention or an archive, appends grow only
+ * in a log with packs, because other cuts would fall behind.
  */
 export class BatchSize {
   readonly small: number;
