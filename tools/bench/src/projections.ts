@@ -29,7 +29,9 @@ Without a job, all are run, which takes about eight minutes on two cores.
 
   --quick           very few events, to see that it works
   --profile FOLDER  the services write processor profiles there
-${PUBLISH_HELP}`;
+${PUBLISH_HELP}
+
+The tables of reads and waiters can also be published alone: projections reads waiters --publish.`;
 
 const FULL = { warmUp: 1000, orders: 2500, turns: 8, singles: 50, keys: 1_000_000, totals: 20_000, trafficMs: 4000 };
 const QUICK = { warmUp: 100, orders: 200, turns: 1, singles: 5, keys: 4000, totals: 2000, trafficMs: 500 };
@@ -59,15 +61,22 @@ if (values.help || positionals.some((word) => !(word in JOBS))) {
   console.error(HELP);
   process.exit(values.help ? 0 : 2);
 }
-const publishMode = readPublishMode('projections');
+const publishMode = readPublishMode('projections', ...(positionals.length > 0 ? ['reads', 'waiters'] : []));
 const size = values.quick ? QUICK : FULL;
 console.log(`${machineLine()} ${EMMETT_NOTE}`);
 const build = await thisBuild(values.profile);
 const ratios = new Map<string, number>();
 const published: Rows = {};
+const publishedReads: Rows = {};
+const publishedWaits: Rows = {};
 for (const [name, job] of Object.entries(JOBS)) if (positionals.length === 0 || positionals.includes(name)) await job();
 printJson('projections', ratios, [...ratios.values()][0] ?? NaN);
-if (publishMode !== null) publish(publishMode, { projections: { note: EMMETT_NOTE, rows: published } });
+if (publishMode !== null)
+  publish(publishMode, {
+    ...(positionals.length === 0 && { projections: { note: EMMETT_NOTE, rows: published } }),
+    'state-reads': { rows: publishedReads },
+    'state-waits': { rows: publishedWaits },
+  });
 
 function noteRatio(name: string, ratio: number): void {
   ratios.set(name, ratio);
@@ -180,6 +189,8 @@ async function reads(): Promise<void> {
       `CPU of a read / a SELECT, ${readers > 1 ? `${readers} readers (goal: 3 or less)` : 'one reader'}`,
       ratio,
     );
+    const [, rate, cpuUs] = figuresOf('ours');
+    publishedReads[readers] = { rate, cpuUs, ofSelect: ratio, transactions };
   }
   printMarkdown(['System', 'Readers', 'Reads a second', 'CPU, µs', 'Transactions'], rows);
 }
@@ -189,7 +200,8 @@ async function waiters(): Promise<void> {
   for (const store of ['postgres', 'embedded'] as const) {
     await using ours = new Deployment();
     await ours.startTidemark(build, store, [{ ordered: true }]);
-    const system = new TidemarkTenant(`Tidemark on ${store === 'postgres' ? 'Postgres' : 'SQLite'}`, ours, 0);
+    const storeName = store === 'postgres' ? 'Postgres' : 'SQLite';
+    const system = new TidemarkTenant(`Tidemark on ${storeName}`, ours, 0);
     await sendTraffic(system, TRAFFIC.busy, size.trafficMs);
     const mediansMs: number[] = [];
     for (const traffic of [TRAFFIC.quiet, TRAFFIC.busy]) {
@@ -197,6 +209,7 @@ async function waiters(): Promise<void> {
       const p95 = timesMs.toSorted((a, b) => a - b)[Math.floor(0.95 * timesMs.length)];
       mediansMs.push(median(timesMs));
       rows.push([system.name, ...[traffic.eventsPerSecond, median(timesMs), p95, processorUs].map(figure)]);
+      publishedWaits[`${storeName}, ${traffic.eventsPerSecond}`] = { medianMs: median(timesMs), p95Ms: p95 };
     }
     await system.orders.verify(system.name, system.states());
     noteRatio(
