@@ -3,6 +3,7 @@ export { TableConsumers } from './consumers/table-consumers.ts';
 export { CursorWatch } from './cursor-watch.ts';
 export { DeadLetterService, letterId } from './dead-letters.ts';
 export { type AnnounceErasure, type EraseOptions, eraseStream } from './erase.ts';
+export { EmittedErasure } from './erase-emitted.ts';
 export { eventOp } from './event-op.ts';
 export { type EventIntake, Intake, intakeBatchSize, type IntakeOptions, MigratingIntake } from './intake.ts';
 export { guardingPartitions, Partitioned, refuseIfSplit } from './partitioned.ts';

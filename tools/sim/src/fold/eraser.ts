@@ -1,5 +1,6 @@
 import { withTimeout } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
+import { EmittedErasure } from '@tidemark/relay';
 import type { SimProcess } from '../scheduler/sim-process.ts';
 import type { FoldWorld } from './fold-world.ts';
 
@@ -27,7 +28,7 @@ export class Eraser {
     const { judge, hosts, touched, world, plan } = this.#fold;
     const head = judge.head(stream);
     this.done = false;
-    await this.#repeat(() => this.#log.erase(stream, head));
+    await this.#repeat(() => this.#eraseLog(stream, head));
     const floor = await this.#repeat(() => this.#log.floor(stream));
     const eraseViews = async (): Promise<true | null> => {
       const { operator } = hosts[world.scheduler.choices.pick(hosts.length)]!;
@@ -40,6 +41,14 @@ export class Eraser {
     judge.erased(stream, floor);
     touched.add(stream);
     this.done = true;
+  }
+
+  async #eraseLog(stream: string, head: bigint): Promise<bigint> {
+    const emitted = this.#fold.plan.emits ? new EmittedErasure(this.#log, stream) : null;
+    await emitted?.prepare(head);
+    const erased = await this.#log.erase(stream, head);
+    await emitted?.finish();
+    return erased;
   }
 
   /** Repeats the step while it fails, hangs or returns null. */

@@ -6,7 +6,7 @@ import { itemOp } from '../checkers/stored-op.ts';
 import type { SimDynamo } from '../dynamo/sim-dynamo.ts';
 import { fullFold, shownDocuments } from './full-fold.ts';
 import { FOLLOWER, SOURCE, problemOfStates, statesRevisionOf } from './sim-projections.ts';
-import { admitsLateOps, problemOfTotals, totalsRevisionOf } from './sim-totals.ts';
+import { admitsLateOps, isOfEmit, problemOfTotals, totalsRevisionOf } from './sim-totals.ts';
 import { POISON_KIND } from './sim-views.ts';
 
 /** What is known to be true of one stream, from the table itself. */
@@ -74,7 +74,7 @@ export class FoldJudge {
     this.#options = options;
     dynamo.database.onCommit(({ writes }) => {
       for (const { stream, seq, item } of writes) {
-        if (item === null || seq < 0n) continue;
+        if (item === null || seq < 0n || isOfEmit(stream)) continue;
         if (seq > 0n) this.#commit(stream, seq, itemOp(item));
         else this.#count(stream, BigInt(item['next_seq']?.N ?? '0'), BigInt(item['erased_through']?.N ?? '0'));
       }
@@ -102,6 +102,7 @@ export class FoldJudge {
 
   /** Whether an op's effect is stored where readers see it, as far as the mark says (FLD-9). */
   covers(stream: string, seq: bigint): boolean {
+    if (isOfEmit(stream)) return true;
     const { through, verified } = this.#of(stream);
     return seq <= through || verified.has(seq);
   }

@@ -1,4 +1,5 @@
 import type { FeedBatch } from '@tidemark/feed';
+import type { OpStore } from '@tidemark/op-store';
 import type { FoldRules } from '@tidemark/tables';
 import type { Revisions, StoredMark, ViewChange, Views, WatermarkState } from '@tidemark/views';
 import { rewriting } from '../mutants/rewriting.ts';
@@ -186,6 +187,30 @@ const storingLast =
     return { ...parts, views: proxied(views, { apply }) };
   };
 
+/** The worker goes on while its records wait in a buffer. */
+function bufferingRecords(parts: WorkerParts, process: SimProcess): WorkerParts {
+  const { opStore } = parts;
+  const append: OpStore['append'] = async (stream, ops) => {
+    process
+      .sleep(1000)
+      .then(() => opStore.append(stream, ops))
+      .catch(() => {});
+    return [];
+  };
+  return { ...parts, opStore: proxied(opStore, { append }) };
+}
+
+/** Each epoch seems to emit from the first event. */
+function forgettingStarts(parts: WorkerParts): WorkerParts {
+  const { views } = parts;
+  const registers: Views['registers'] = async (stream, epoch, kind, ...rest) => {
+    const rows = await views.registers(stream, epoch, kind, ...rest);
+    if (kind !== `(emits) ${SOURCE}`) return rows;
+    return new Map([...rows].map(([id, row]) => [id, { ...row, version: { ...row.version, lamport: 1n } }]));
+  };
+  return { ...parts, views: proxied(views, { registers }) };
+}
+
 export const STATES_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
   'seq of a state unchecked': {
     meddle: (parts) => blindToSeqs(parts, SOURCE),
@@ -210,5 +235,16 @@ export const STATES_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
     caughtIn: 'fold-edits',
     caught: /PRJ-4: a read of stamp .* and no warning/,
     firstSeed: 5,
+  },
+  'state stored before its record': {
+    meddle: bufferingRecords,
+    caughtIn: 'fold-emits',
+    caught: /PRJ-5: .* has its record after/,
+  },
+  'history emitted again': {
+    meddle: forgettingStarts,
+    caughtIn: 'fold-emits-edited',
+    caught: /PRJ-5: .* although its states had been shown before/,
+    firstSeed: 2,
   },
 };

@@ -38,6 +38,8 @@ export interface WorkerAnomalies {
   upgrade: number;
   rebuild: number;
   erasure: number;
+  /** Records of `emit` that were stored. */
+  emitted: number;
   /** A writer of the ADD era stored an op below a mark, after its grace. */
   late: number;
   /** A seq was taken and never used. */
@@ -54,6 +56,7 @@ export const noWorkerAnomalies = (): WorkerAnomalies => ({
   upgrade: 0,
   rebuild: 0,
   erasure: 0,
+  emitted: 0,
   late: 0,
   burned: 0,
   poison: 0,

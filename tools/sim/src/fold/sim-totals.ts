@@ -10,6 +10,9 @@ const VOIDED = 'c0';
 const VOID: VoidRule = { where: `{"customer":"${VOIDED}"}`, arrivedFrom: null, arrivedTo: '2027-01-01T00:00:00.000Z' };
 
 /** An event whose fare has two digits after the point. */
+/** Whether the stream is a table of emitted records, or the list of such tables. */
+export const isOfEmit = (stream: string): boolean => stream.endsWith('emitted');
+
 export function randomRide(choices: Choices, opId: string): Op {
   const value = `{"customer":"c${choices.pick(CUSTOMERS)}","fare":${choices.pick(1000)}.${choices.pick(10)}5}`;
   return anOp({ opId, domain: 'event', targetKind: TABLE, targetId: opId, field: 'body', opType: 'set', value });
@@ -36,7 +39,7 @@ export function simTables(streams: readonly string[], revision: number, voids: b
     ...(voids && revision > 0 && { void: [VOID] }),
   };
   return {
-    rulesOf: () => rules,
+    rulesOf: (stream) => (isOfEmit(stream) ? null : rules),
     all: () => new Map(streams.map((stream) => [stream, rules])),
     watch: () => ({ close() {} }),
   };
@@ -103,7 +106,7 @@ export function admitsLateOps({ watermark, notes }: StoredMark, ops: ReadonlyMap
   );
 }
 
-function rideOf(seq: bigint, { value }: Op): Ride {
+export function rideOf(seq: bigint, { value }: Op): Ride {
   const { customer, fare } = JSON.parse(value!) as { customer: string; fare: number };
   return { seq, customer, cents: Math.round(100 * fare) };
 }

@@ -11,12 +11,14 @@ const SEEDS: Readonly<Record<string, readonly number[]>> = {
   'fold-states-late': [2],
   'fold-states-erased': [1, 2],
   'fold-edits': [1, 2],
+  'fold-emits': [1, 3],
+  'fold-emits-erased': [1],
 };
 
 const caseOf = (name: string) => FOLD_CASES.find((one) => one.name === name) as FoldCase;
 
 test(
-  'PRJ-1, PRJ-3, PRJ-4: through a fixed set of storms no state was ever wrong, and all end exact',
+  'PRJ-1, PRJ-3, PRJ-4, PRJ-5: through a fixed set of storms no state was ever wrong, and all end exact',
   async () => {
     const counts = noFoldCounts();
     for (const [name, seeds] of Object.entries(SEEDS)) {
@@ -24,8 +26,8 @@ test(
       expect(failures).toEqual([]);
       addFoldCounts(counts, anomalies);
     }
-    const { crash, pause, upgrade, late, burned, erasure } = counts;
-    const met = { crash, pause, upgrade, late, burned, erasure };
+    const { crash, pause, upgrade, late, burned, erasure, emitted } = counts;
+    const met = { crash, pause, upgrade, late, burned, erasure, emitted };
     expect(Object.entries(met).filter(([, count]) => count === 0)).toEqual([]);
   },
   HANG_MS,
