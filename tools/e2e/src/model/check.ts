@@ -48,7 +48,7 @@ export const byId = (entries: readonly Entry[]): Entry[] =>
 /** Returns up to `limit` entries after a cursor, their times of arrival, and the cursor that follows them. */
 export async function pull(
   site: Deployment,
-  stream: StreamName,
+  stream: string,
   since: number,
   limit = 1000,
 ): Promise<{ entries: Entry[]; times: string[]; cursor: number }> {

@@ -14,7 +14,7 @@ const ACTIONS = [
 /** The first begins on SQLite, and ends with a failed key. The second begins on DynamoDB. */
 const SEEDS = [15963, 206603];
 
-test('PRJ-1, PRJ-3: states equal their model after a void, an erasure, a restore, a move and a cut', async () => {
+test('PRJ-1, PRJ-3, PRJ-5: states and records equal their model after a void, an erasure, a restore, a move and a cut', async () => {
   const actions = ['post', 'push', 'back up', ...ACTIONS].map((name) => `--action=${name}`);
   const output = await runModel('--projections', '--steps=9', ...actions, ...SEEDS.map((seed) => `--seed=${seed}`));
   expect(output).toContain(`${SEEDS.length} passed, 0 failed`);

@@ -3,8 +3,10 @@
 import { strict as assert } from 'node:assert';
 import { isDeepStrictEqual } from 'node:util';
 import { type Deployment, untilPasses } from '../testing/deployment.ts';
+import { roleKey } from '@tidemark/tools-services';
 import { ACTIONS, type Action } from './actions.ts';
 import { check, checkHealth, same } from './check.ts';
+import { Emitted, emitOf } from './emitted.ts';
 import { type Entry, type Model, STREAMS, countedSales, entriesOf, fileOf, has, shownOf } from './model.ts';
 
 /** One version of the module in FOLD_REDUCERS. */
@@ -21,23 +23,30 @@ const FIRST_MODULE: Module = { version: 1, revision: 1, failsAt: null };
 const modules = new WeakMap<Model, Module>();
 const moduleOf = (model: Model): Module => modules.get(model) ?? FIRST_MODULE;
 
+const emitted = new WeakMap<Model, Emitted>();
+const emittedOf = (model: Model): Emitted => emitted.get(model) ?? emitted.set(model, new Emitted()).get(model)!;
+
 /** A sale with a multiple of this amount deletes its customer's state. */
 const CLOSING = 7;
 
-const sourceOf = ({ version, revision, failsAt }: Module): string => `export default { projections: [
+const sourceOf = ({ version, revision, failsAt }: Module, emits: boolean): string => `export default { projections: [
   { kind: "history", table: "sales", revision: ${revision}, key: ({ data }) => data.customer,
     fold(state, { data }) {
       if (data.amount === ${failsAt}) throw new Error("refused");
       return data.amount % ${CLOSING} === 0 ? null : [...(state ?? ["v${version}"]), data.amount];
-    } },
+    },
+    ${emits ? `emit: ${emitOf(version)}` : ''} },
   { kind: "changed", from: "history", revision: 1, key: ({ data }) => (data.after?.length ?? 0) % 2,
     fold: (state, { data }) => [...(state ?? []), data.key] },
   { kind: "memo", domain: "notes", revision: 1, key: () => "all",
     fold: (state, { data }) => [...(state ?? []), data.amount] },
 ] };`;
 
+/** The previous release has no `emit`, so the first edit after the upgrade adds it. */
 export function writeModule(model: Model, site: Deployment): void {
-  site.set({ FOLD_REDUCERS: site.write('module.mjs', sourceOf(moduleOf(model))) });
+  site.set({ FOLD_REDUCERS: site.write('module.mjs', sourceOf(moduleOf(model), model.isUpgraded)) });
+  site.ownEnv['fold-worker'] = { AWS_ACCESS_KEY_ID: roleKey(['FoldWorker', 'FoldWorkerEmit']) };
+  emittedOf(model).deploy(model.isUpgraded ? moduleOf(model).version : null);
 }
 
 /** Without this, new states cannot be computed. */
@@ -48,6 +57,20 @@ export const PROJECTION_ACTIONS: Readonly<Record<string, Action>> = {
   // A split ends the projections of the sales for good, so it is rarer here.
   split: { ...ACTIONS.split!, weight: 1 },
   upgrade: { ...ACTIONS.upgrade!, weight: 8 },
+  'back up': {
+    ...ACTIONS['back up']!,
+    run(model, site, pick) {
+      emittedOf(model).backUp();
+      return ACTIONS['back up']!.run(model, site, pick);
+    },
+  },
+  restore: {
+    ...ACTIONS.restore!,
+    run(model, site, pick) {
+      emittedOf(model).restore(entriesOf(model.backup!, '0.sales'));
+      return ACTIONS.restore!.run(model, site, pick);
+    },
+  },
   'edit the projections': {
     weight: 3,
     isConcurrent: true,
@@ -110,6 +133,7 @@ export async function checkProjections(model: Model, site: Deployment): Promise<
   const { history, changed, failed } = foldSales(model);
   await checkKind(site, '0.sales', 'history', history, failed && { key: failed.customer, event: failed.event_id });
   await checkKind(site, '0.sales', 'changed', changed, failed && { key: null, event: failed.event_id });
+  await emittedOf(model).check(model, site, failed, ({ amount }) => amount % CLOSING !== 0);
 }
 
 /** Until a rebuild has ended, readers get the states of the earlier module, with a warning. */

@@ -20,6 +20,8 @@ export interface Replica {
 export class Fixture implements Site {
   readonly folder: string = mkdtempSync(path.join(os.tmpdir(), 'tidemark-e2e-'));
   readonly env: NodeJS.ProcessEnv = {};
+  /** Settings that only one service gets. */
+  readonly ownEnv: Partial<Record<ServiceName, NodeJS.ProcessEnv>> = {};
   /** The folder of the build that runs. */
   build: string = root;
   readonly #processes = new Map<ServiceName, ServiceProcess[]>();
@@ -52,7 +54,7 @@ export class Fixture implements Site {
 
   /** Starts a replica, whose `settings` override the shared ones. Resolves when it listens. */
   async launch(name: ServiceName, settings: NodeJS.ProcessEnv = {}): Promise<Replica> {
-    const service = new ServiceProcess(name, { ...this.env, ...settings }, [], this.build);
+    const service = new ServiceProcess(name, { ...this.env, ...this.ownEnv[name], ...settings }, [], this.build);
     const others = this.processes([name]).filter((one) => one.isRunning);
     this.#processes.set(name, [...others, service]);
     return { name, url: (await service.listening()).url, process: service };
