@@ -17,6 +17,7 @@ locals {
     relay_operator = "tidemark-relay"
     ingest         = "tidemark-ingest"
     fold_worker    = "tidemark-fold-worker"
+    # If a projection has `emit`, add: fold_worker_emit = "tidemark-fold-worker"
   }
 }
 

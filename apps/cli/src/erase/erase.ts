@@ -47,6 +47,7 @@ export const erase: Command = {
     '  tidemark erase rides            the table rides and its rejects, after a confirmation',
     '  tidemark erase acme.rides --yes',
     '',
+    'What the projections of a table have emitted is erased too.',
     'Stop the senders first: later events stay, as does the table file.',
     'If interrupted, rerun it.',
   ],
