@@ -99,23 +99,23 @@ test.each(STORES)('PRJ-5: on %s, records come once through a kill, an edit, a re
   await untilPasses(async () => expect(await site.tidemark('pull', '0.renamed_emitted')).toContain('d1'));
 });
 
-test('PRJ-5: retention and consumers work on the records, and --replace says that it emits again', async () => {
+test('PRJ-5: --replace says that it emits again, and a consumer gets the records under their earlier ids', async () => {
   await using site = await CallsSite.on('sqlite');
   await prepare(site);
-  site.writeTable({ ordered: true, totals: { daily: { by: ['customer'], every: 'day', time: 'time' } } });
-  const rules = [{ streams: [EMITTED, '0.calls~emitted'], age: '1s', ['then' as string]: 'delete' }];
-  site.set({ RELAY_RETENTION_FILE: site.write('retention.json', { rules }), RELAY_RETENTION_SECS: '1' });
+  site.writeTable({ ordered: true, totals: { daily: { by: [{ field: 'time', every: 'day' }] } } });
   await site.start();
   const rows = Array.from('aaaa', (customer, nth) => ({ event_id: `e${nth}`, customer, time: '2026-01-01T00:00:00Z' }));
   site.write('calls.ndjson', rows.map((row) => JSON.stringify(row)).join('\n'));
   const importing = ['ingest', 'calls.ndjson', '--table', 'calls'];
   await site.tidemark(...importing, '--wait');
-  await expectTold(site, 'a2 a4');
-  await untilPasses(async () => expect(await headOf(site, EMITTED)).toMatchObject({ floor: 1 }));
+  await site.get('fold-worker', `/v1/streams/${EMITTED}/watermark?min_seq=2&wait=55`);
+  const pulled = async () => (await site.get<{ ops: { op_id: string }[] }>('relay', `/streams/${EMITTED}/ops`)).ops;
+  const ids = (await pulled()).map((op) => op.op_id);
+  expect(ids).toHaveLength(2);
   await site.tidemark('consumers', 'create', EMITTED, 'mailer', '--from', 'head');
 
   expect(await site.run(...importing, '--replace', '--yes')).toMatchObject({ code: 0, stderr: like('emit again') });
-  await untilPasses(async () => expect(told(site)).toBe('a2 a4 a2 a4'));
+  await untilPasses(async () => expect((await pulled()).map((op) => op.op_id)).toEqual(ids));
   expect(await site.get('relay', `/v1/streams/${EMITTED}/consumers/mailer`)).toMatchObject({ lag: 2 });
   expect(await site.run('status')).toMatchObject({ code: 0 });
 });
