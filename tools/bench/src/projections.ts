@@ -22,6 +22,7 @@ const HELP = `npm run bench -- projections [JOB...] [--quick] [--profile FOLDER]
 Without a job, all are run, which takes about eight minutes on two cores.
   emmett    on Postgres, beside Emmett: 200,000 events in batches, and then single events that are read at once
   embedded  the same on the embedded stores, without Emmett
+  emit      a record for one event in a hundred, beside the same projection without emit
   reads     reads of single states on Postgres, beside a SELECT behind HTTP
   waiters   senders who wait for their own state, on a quiet table and among 200 events a second
   totals    a table with a total and no projection, beside the last release
@@ -35,7 +36,7 @@ The tables of reads and waiters can also be published alone: projections reads w
 
 const FULL = { warmUp: 1000, orders: 2500, turns: 8, singles: 50, keys: 1_000_000, totals: 20_000, trafficMs: 4000 };
 const QUICK = { warmUp: 100, orders: 200, turns: 1, singles: 5, keys: 4000, totals: 2000, trafficMs: 500 };
-const JOBS = { emmett, embedded, reads, waiters, totals, keys };
+const JOBS = { emmett, embedded, emit, reads, waiters, totals, keys };
 /** The table file of each tenant. Emmett keeps no document for each event. */
 const TABLES = {
   '': { ordered: true },
@@ -107,6 +108,23 @@ async function embedded(): Promise<void> {
   await using ours = new Deployment();
   const [ordered, unordered] = await startTenants(ours, 'embedded');
   noteOrderCost(await compare([ordered!, unordered!]), ordered!, unordered!);
+}
+
+async function emit(): Promise<void> {
+  for (const store of ['postgres', 'embedded'] as const) {
+    await using without = new Deployment();
+    await using emitting = new Deployment('emitting-module.ts');
+    for (const deployment of [without, emitting]) await deployment.startTidemark(build, store, [{ ordered: true }]);
+    const name = `Tidemark on ${store === 'postgres' ? 'Postgres' : 'SQLite'}`;
+    const systems = [
+      new TidemarkTenant(`${name}, emit`, emitting, 0),
+      new TidemarkTenant(`${name}, no emit`, without, 0),
+    ] as const;
+    const turns = await compare(systems);
+    // The published table has no rows for them.
+    for (const system of systems) delete published[system.name];
+    noteRatio(`time of ${name}, with emit / without (goal: 1.1 or less)`, timeRatio(turns, ...systems));
+  }
 }
 
 /** Returns a tenant for each of TABLES. */

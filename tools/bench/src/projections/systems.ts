@@ -43,6 +43,12 @@ export class Deployment {
   readonly servers = new Map<string, Server>();
   #tables: string | undefined;
   #writesProfiles = false;
+  readonly #module: string;
+
+  /** `module` is the file of the projections, in this folder. */
+  constructor(module = 'order-module.ts') {
+    this.#module = path.join(import.meta.dirname, module);
+  }
 
   /** Starts the services with their defaults, but for the size of the queue. Tenant N gets the Nth table file. */
   async startTidemark(build: Build, store: Store, tables: readonly object[], workerOptions = ''): Promise<void> {
@@ -63,7 +69,7 @@ export class Deployment {
         TIDEMARK_TABLES_DIR: folder,
         NODE_OPTIONS: `${profile ?? ''} ${app === 'fold-worker' ? workerOptions : ''}`,
         ...(app === 'ingest' && { INGEST_QUEUE_BYTES: String(QUEUE_BYTES) }),
-        ...(app === 'fold-worker' && { FOLD_REDUCERS: path.join(import.meta.dirname, 'order-module.ts') }),
+        ...(app === 'fold-worker' && { FOLD_REDUCERS: this.#module }),
         ...(database && { TIDEMARK_STORE: 'postgres', DATABASE_URL: database.endpoint }),
         ...(ingest && { TIDEMARK_DATA: path.join(ingest.folder, 'data') }),
       }));
