@@ -1,4 +1,11 @@
-import { announceErasure, announceRestore, erasuresOf, restoresOf } from '@tidemark/broker';
+import {
+  announceErasure,
+  announceRestore,
+  erasuresOf,
+  placementOf,
+  recordPlacement,
+  restoresOf,
+} from '@tidemark/broker';
 import { MemoryBroker, MemoryQueues } from '@tidemark/broker/testing';
 import type { IdTransfer, KnownId } from '@tidemark/dedupe';
 import { ManualTime } from '@tidemark/kernel/testing';
@@ -28,6 +35,7 @@ test('MOV-3: ids get the erasures of the new broker, those of restores stay apar
   const [from, to, moved] = [newBroker(), newBroker(), [] as KnownId[]];
   for (let erasures = 0; erasures < 2; erasures++) await announceErasure(from, topic);
   for (const base of [1000n, 2000n]) await announceRestore(from, { base, atMs: Number(base) });
+  await recordPlacement(from, topic, { partitions: 4, partition_key: 'order' });
   const old = await erasuresOf(from, topic);
   const ids = listed([known('erased', old - 1n), known('first', old), known('now', old + 2000n, 7), null]);
   const events = async function* () {};
@@ -36,6 +44,7 @@ test('MOV-3: ids get the erasures of the new broker, those of restores stay apar
   expect([counts, term === 0n || term === old]).toEqual([{ ids: 2, unnamed: 1 }, false]);
   expect(moved).toEqual([known('first', term), known('now', term + 2000n, 7)]);
   expect(await restoresOf(to)).toEqual(await restoresOf(from));
+  expect(await placementOf(to, topic)).toEqual({ partitions: 4, partition_key: 'order' });
 });
 
 test('MOV-3: ids that are stored as hashes are found by their ops, once each, and the others are counted', async () => {

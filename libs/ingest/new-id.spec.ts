@@ -35,4 +35,5 @@ test('a new id never changes a field that a total reads', () => {
   const rules = { totals: [{ name: 'usage', where: '{"status":"ok"}', by, sum: [], min: [], max: [] }] };
   expect(findSpareIdField(fieldList([request, memberField('status'), customer, time]), rules)).toBe(request);
   expect(findSpareIdField(fieldList([customer, time]), rules)).toBeUndefined();
+  expect(findSpareIdField(fieldList([request, customer]), { totals: [], partitionKey: customer })).toBe(request);
 });

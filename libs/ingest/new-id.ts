@@ -1,6 +1,6 @@
 /** Gives the record of a reject an id under which its table stores it. No I/O. */
 import { SAME_ID } from '@tidemark/kernel';
-import { fieldsReadBy, type FoldRules, type IdField, type Reject } from '@tidemark/tables';
+import { fieldsOfId, fieldsReadBy, type FoldRules, type IdField, type Reject } from '@tidemark/tables';
 import { type RecordField, findIn, fingerprintOf, idText } from '@tidemark/wire';
 import { rewrite } from './field.ts';
 import { objectOrNull } from './senders/record-text.ts';
@@ -12,11 +12,16 @@ const SUFFIX = new RegExp(`~[0-9a-f]{${SUFFIX_CHARS}}(?="|$)`);
 /** Returns the id that a record had reused before `withNewId`. Any other id stays as it is. */
 export const withoutNewSuffix = (id: string): string => id.replace(SUFFIX, '');
 
-/** The last field of the id that no total reads, so that a new value changes no usage. */
-export function findSpareIdField(idField: IdField, { totals }: Pick<FoldRules, 'totals'>): RecordField | undefined {
-  const used = totals.flatMap(fieldsReadBy).map(({ path }) => JSON.stringify(path));
-  const fields = 'fields' in idField ? idField.fields : [idField];
-  return fields.findLast(({ path }) => !used.includes(JSON.stringify(path)));
+/** The last field of the id that no total reads and that is no partition key, so that a new value changes no usage. */
+export function findSpareIdField(
+  idField: IdField,
+  { totals, partitionKey }: Pick<FoldRules, 'totals' | 'partitionKey'>,
+): RecordField | undefined {
+  const used = totals
+    .flatMap(fieldsReadBy)
+    .concat(partitionKey ?? [])
+    .map(({ path }) => JSON.stringify(path));
+  return fieldsOfId(idField).findLast(({ path }) => !used.includes(JSON.stringify(path)));
 }
 
 /**

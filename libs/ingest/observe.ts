@@ -14,10 +14,10 @@ export type RecordEvent = (typeof ENDS)[RecordEnd]['metric'] | 'missing_id' | 'c
 /** How the publishes of a window ended. */
 export interface Publication {
   /**
-   * The outcomes of the sent events, in order. An outcome is also `unknown` if the broker throws, since the event may
-   * be stored.
+   * The outcomes of the events, in order. One that was not sent has none. An outcome is also `unknown` if the broker
+   * throws, since the event may be stored.
    */
-  readonly outcomes: readonly PublishOutcome['kind'][];
+  readonly outcomes: readonly (PublishOutcome['kind'] | undefined)[];
   /** What the broker said about the first event that ended the window. Null if none did. */
   readonly detail: string | null;
 }
@@ -31,7 +31,7 @@ export interface IngestMetrics {
   /** A request to a table with a secret was refused for its signature. */
   unsigned(reason: BadSignature['reason'], tenant: string, table: string): void;
   /** How publishes ended. */
-  published(outcome: Publication['outcomes'][number], tenant: string, table: string, events: number): void;
+  published(outcome: PublishOutcome['kind'], tenant: string, table: string, events: number): void;
   /** Time from when the records of a window were read until their ids were committed. */
   window(ms: number): void;
 }
@@ -143,7 +143,7 @@ export class WindowNotes {
     const endedMs = this.#clock.monotonic();
     this.#metrics.window(endedMs - (this.#startedMs.shift() ?? endedMs));
     for (const [outcome, events] of countsOf(publication.outcomes))
-      this.#metrics.published(outcome, this.#tenant, this.#table, events);
+      if (outcome !== undefined) this.#metrics.published(outcome, this.#tenant, this.#table, events);
     const ends = records.map(({ end }) => end);
     this.#countEnds(ends);
     const different = records.filter(({ end, content }) => content === 'different' && ENDS[end].metric === 'duplicate');

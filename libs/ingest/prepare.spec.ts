@@ -40,6 +40,7 @@ test('ING-1: the event carries the table, the time of arrival, the id and the re
   expect(id).toEqual({
     key: { tenant: '0', table: 'clicks', id: 'e1' },
     idempotencyKey: '5818e1b1957c8c770ae201937efadac7',
+    routingKey: '5818e1b1957c8c770ae201937efadac7',
     fingerprint: 6623214421162656n,
   });
 });

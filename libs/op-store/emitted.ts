@@ -18,6 +18,33 @@ export async function readEmittedEnd(log: Log, stream: string): Promise<EmittedE
   return { ...end, cause: await findNewest(log, end, causeIn) };
 }
 
+/**
+ * Returns the cause of the newest record that came from a partition. The records of other partitions may follow it, so
+ * this reads backwards, but stops at the records that are older than `sinceMs`.
+ */
+export async function findCause(
+  log: Log,
+  stream: string,
+  partition: string,
+  sinceMs: number,
+): Promise<EmitCause | null> {
+  const { head, erasedThrough } = await readEnd(log, stream);
+  for (let through = head; through > erasedThrough;) {
+    const after = highest(erasedThrough, through - PUSHED_OPS_MAX);
+    const ops = await readBetween(log, stream, after, through);
+    const cause = ops.map(causeIn).findLast((candidate) => candidate?.stream === partition);
+    if (cause) return cause;
+    // A page without ops was deleted, or lies in the gap of a restore, which is too wide to be searched.
+    if (ops.length === 0 || ops.some((op) => causeIn(op) !== null && Date.parse(op.wallClock) < sinceMs)) break;
+    through = after;
+  }
+  return null;
+}
+
+/** A number that rises with each erasure of any of a table's streams. */
+export const sumErasures = (ends: readonly StreamEnd[]): bigint =>
+  ends.reduce((sum, { erasedThrough }) => sum + erasedThrough, 0n);
+
 /** Returns the tables to which the stream's projections have emitted, and the head of that list. */
 export async function readEmittedList(log: Log, stream: string): Promise<{ tables: string[]; head: bigint }> {
   const end = await readEnd(log, emittedListName(stream));
@@ -32,14 +59,20 @@ export async function readEnd(log: Pick<OpStore, 'ends'>, stream: string): Promi
 /** Retention never cuts the newest op, so this rarely needs the archive. */
 async function findNewest<Found>(log: Log, end: StreamEnd, read: (op: Op) => Found | null): Promise<Found | null> {
   const { stream, head, erasedThrough } = end;
-  let found: Found | null = null;
   for (const span of [1n, PUSHED_OPS_MAX]) {
-    for (let after = highest(erasedThrough, head - span); after < head;) {
-      const page = await log.readAhead(stream, after, Number(span));
-      for (const { op } of page) found = (op && read(op)) ?? found;
-      after = page.at(-1)?.seq ?? head;
-    }
-    if (found !== null) break;
+    const ops = await readBetween(log, stream, highest(erasedThrough, head - span), head);
+    const found = ops.map(read).findLast((candidate) => candidate !== null);
+    if (found !== undefined) return found;
   }
-  return found;
+  return null;
+}
+
+async function readBetween(log: Log, stream: string, from: bigint, through: bigint): Promise<Op[]> {
+  const ops: Op[] = [];
+  for (let after = from; after < through;) {
+    const page = await log.readAhead(stream, after, Number(through - after));
+    ops.push(...page.flatMap(({ seq, op }) => (op && seq <= through ? op : [])));
+    after = page.at(-1)?.seq ?? through;
+  }
+  return ops;
 }

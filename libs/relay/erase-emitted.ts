@@ -2,27 +2,30 @@
  * Erases what the projections of a table have emitted (PRJ-5). That follows the erasure of the table, so that no worker
  * can emit the same again. Workers emit nothing of later events until it is done, so it never takes their records.
  */
-import { type OpStore, readEmittedEnd, readEmittedList, readEnd } from '@tidemark/op-store';
-import { emittedOp, parseStreamName, streamName } from '@tidemark/wire';
+import { type OpStore, readEmittedEnd, readEmittedList, readEnd, sumErasures } from '@tidemark/op-store';
+import { emittedOp, parseStreamName, streamName, withoutPartition } from '@tidemark/wire';
 import type { ErasedOps } from '@tidemark/wire/responses';
 
 export class EmittedErasure {
   readonly #opStore: OpStore;
   readonly #source: string;
+  readonly #streams: readonly string[];
   readonly #fenced = new Set<string>();
   /** The end of the erasure before this one, or null if this one has nothing to erase in the source. */
   #before: bigint | null = null;
 
-  constructor(opStore: OpStore, source: string) {
+  /** `streams` is the source, followed by its partitions. */
+  constructor(opStore: OpStore, streams: readonly string[]) {
     this.#opStore = opStore;
-    this.#source = source;
+    this.#source = streams[0]!;
+    this.#streams = streams;
   }
 
-  /** Call this before the source is erased. `seenHead` is the head at which that was ordered, unless it is damaged. */
-  async prepare(seenHead: bigint | undefined): Promise<void> {
-    if (seenHead === undefined) return;
-    const { erasedThrough } = await readEnd(this.#opStore, this.#source);
-    if (erasedThrough < seenHead) this.#before = erasedThrough;
+  /** Call this before the source is erased. `seenHeads` are those at which that was ordered, unless damaged. */
+  async prepare(seenHeads: readonly bigint[]): Promise<void> {
+    if (seenHeads.length === 0) return;
+    const ends = await this.#opStore.ends(this.#streams);
+    if (ends.some(({ erasedThrough }, at) => erasedThrough < seenHeads[at]!)) this.#before = sumErasures(ends);
     for (const table of await this.#readTables()) await this.#fence(table);
   }
 
@@ -32,8 +35,8 @@ export class EmittedErasure {
     for (const table of await this.#readTables()) {
       await this.#fence(table);
       const { stream, head, erasedThrough, cause } = await readEmittedEnd(this.#opStore, table);
-      const source = await readEnd(this.#opStore, this.#source);
-      const isOld = cause?.stream === this.#source && cause.erasedThrough < source.erasedThrough;
+      const erasures = sumErasures(await this.#opStore.ends(this.#streams));
+      const isOld = cause !== null && withoutPartition(cause.stream) === this.#source && cause.erasedThrough < erasures;
       // The last erasure may have been interrupted, and a call with its head finishes it.
       const ops = await this.#opStore.erase(stream, isOld ? head : erasedThrough);
       if (isOld || ops > 0n) erased.push({ stream, erased: ops });

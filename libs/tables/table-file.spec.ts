@@ -20,3 +20,23 @@ test.each<[string, unknown]>([
 test('a table that only allows missing ids can turn deduplication off', () => {
   expect(parse({ id_field: 'id', require_id: false, dedupe: false }).data?.dedupe).toBe(false);
 });
+
+test('PAR-9: a partition key turns on the order, and requires ids', () => {
+  expect(parse({ partitions: 4, partition_key: '/order/id' }).data).toMatchObject({
+    partitionKey: { path: ['order', 'id'] },
+    requireId: true,
+    ordered: true,
+    fold: { ordered: true },
+  });
+});
+
+test.each<[string, object]>([
+  ['partition_key', { partitions: undefined }],
+  ['partition_key', { id_field: '/order' }],
+  ['ordered', { ordered: false }],
+  ['require_id', { require_id: false }],
+  ['entity', { entity: 'order' }],
+  ['partitions', { dedupe: false }],
+])('PAR-9: a table with a partition key has a problem in %s if it has %j', (name, members) => {
+  expect(parse({ partitions: 4, partition_key: 'order', ...members }).error?.issues).toMatchObject([{ path: [name] }]);
+});

@@ -8,9 +8,10 @@ import type { Op } from './op.ts';
 
 /** Where a record came from. Its op has this as the field `cause`. */
 export interface EmitCause {
+  /** The table, or its partition. */
   readonly stream: string;
   readonly seq: bigint;
-  /** The end of the stream's last erasure before the event, or 0. */
+  /** The end of the table's last erasure before the event, or 0. With partitions it is the sum over all streams. */
   readonly erasedThrough: bigint;
 }
 

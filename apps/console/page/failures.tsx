@@ -82,7 +82,9 @@ function FailedKeys(props: {
             </p>
           )}
           {canRebuild &&
-            [...new Set(shown.map(seqOf))].map((seq) => <VoidStep key={`${seq}`} stream={stream} seq={seq} />)}
+            [...new Map(shown.map((failure) => [opUrlOf(stream, failure), failure]))].map(([url, failure]) => (
+              <VoidStep key={url} stream={failure.stream ?? stream} seq={seqOf(failure)} />
+            ))}
         </footer>
       </Card>
     </div>
@@ -91,12 +93,15 @@ function FailedKeys(props: {
 
 const seqOf = ({ versions }: Document): bigint => versions['body']!.seq;
 
+/** In a split table, a failure names the partition that has its op. */
+const opUrlOf = (stream: string, failure: Document): string =>
+  path`#/streams/${failure.stream ?? stream}/ops/${seqOf(failure)}`;
+
 export function FailureTable({ stream, failures }: { stream: string; failures: readonly Document[] }) {
   const member = ({ fields }: Document, name: string) => String(valueAt(fields, ['body', name]) ?? 'unreadable');
-  const opUrl = (failure: Document) => path`#/streams/${stream}/ops/${seqOf(failure)}`;
   const columns: Column<Document>[] = [
     ['Key', ({ kind, id }) => <Link to={path`#/streams/${stream}/documents/${kind}/${id}`} text={idText(kind, id)} />],
-    ['Event', (failure) => <Link to={opUrl(failure)} text={member(failure, 'event')} />],
+    ['Event', (failure) => <Link to={opUrlOf(stream, failure)} text={member(failure, 'event')} />],
     ['Reason', (failure) => <Text of={member(failure, 'reason')} max={1000} />, 'wide'],
   ];
   return <Table rows={failures} columns={columns} empty="" />;

@@ -53,7 +53,8 @@ async function wholeTable(row: StreamRow): Promise<StreamRow> {
     sum(parts, (entry) => entry[name]),
   ]);
   const build = parts.find((entry) => entry.build !== null)?.build ?? null;
-  return { ...row, ...parts.sort(byNeed)[0], ...Object.fromEntries(sums), stream: table, build };
+  const failed = [...new Set(parts.flatMap((part) => part.failed ?? []))];
+  return { ...row, ...parts.sort(byNeed)[0], ...Object.fromEntries(sums), stream: table, build, failed };
 }
 
 function joined(a: Summary, b: Summary): Summary {

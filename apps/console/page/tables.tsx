@@ -47,7 +47,8 @@ async function fetchTables(tenant: string, action: 'read' | 'write'): Promise<re
   return body.tables;
 }
 
-const idOf = ({ id_field: field }: TableFile): string => [field].flat().join(', ');
+const idOf = ({ id_field: field, partition_key: key }: TableFile): string =>
+  [key === undefined ? [] : `${key} (partition key)`, field].flat().join(', ');
 
 function describeWindow({ dedupe, retention_secs: secs }: TableFile): string {
   if (dedupe === false) return 'none: repeats are stored';
@@ -205,8 +206,8 @@ function Definition({ table }: { table: TableFile }) {
 const BLANKS: Record<string, unknown> = { integer: 0n, number: 0n, boolean: false, object: {}, array: [] };
 
 /** A record with the members of the schema, to be filled in. */
-function blankOf({ schema, id_field: field }: TableFile): string {
-  const ids = [field].flat().filter((name) => !name.startsWith('/'));
+function blankOf({ schema, id_field: field, partition_key: key }: TableFile): string {
+  const ids = [key ?? [], field].flat().filter((name) => !name.startsWith('/'));
   const members = membersOf(valueAt(schema, ['properties'])).map(([name, property]) => {
     const [type] = [valueAt(property, ['type'])].flat();
     return [name, BLANKS[String(type)] ?? ''];

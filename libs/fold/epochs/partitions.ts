@@ -149,11 +149,16 @@ export class Partitions {
   }
 
   /** The rules for new epochs, as of the last `review`. */
-  readonly agreed: Pick<FoldTables, 'rulesOf'> = {
-    rulesOf: (stream) => {
+  readonly agreed = {
+    rulesOf: (stream: string): Rules => {
       const { rules = this.cachedRulesOf(stream) } = this.#agreed.get(this.tableOf(stream)) ?? {};
       // Like an invalid file, unknown rules leave a stream its totals.
       return rules === 'unknown' ? 'invalid' : rules;
+    },
+    // The file of a new table may reach this worker after its first events.
+    mayBeKeyed: (stream: string): boolean => {
+      const rules = this.cachedRulesOf(stream);
+      return rules !== 'unknown' && (rules === null || rules === 'invalid' || rules.partitionKey !== undefined);
     },
   };
 

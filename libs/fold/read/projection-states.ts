@@ -1,9 +1,10 @@
 import { asFault } from '@tidemark/kernel';
-import type { StoredMark, Views } from '@tidemark/views';
+import type { Views } from '@tidemark/views';
 import type { ProjectionState, ProjectionStates } from '@tidemark/wire/responses';
 import { failuresOf, mayHaveFailed } from '../projections/failures.ts';
 import { type Projections, projectedKinds } from '../projections/projections.ts';
 import type { TotalsNotices } from './notices.ts';
+import type { TableMarks } from './table-marks.ts';
 
 interface ProjectionStatesOptions {
   readonly views: Views;
@@ -17,40 +18,42 @@ export async function readProjectionStates(
   stream: string,
 ): Promise<ProjectionStates> {
   const { views, totals, projections } = options;
-  const mark = await views.mark(stream);
+  const table = await totals.shared.readTable(stream);
   const ours = projections?.of(totals.partitions.tableOf(stream));
-  const named = new Set([...(ours?.keys() ?? []), ...(mark ? projectedKinds(mark.revisions) : [])]);
-  const kinds = [...named].filter((kind) => totals.kinds.isProjected(stream, kind, mark));
+  const named = new Set([
+    ...(ours?.keys() ?? []),
+    ...table.marks.flatMap(({ mark }) => projectedKinds(mark.revisions)),
+  ]);
+  const kinds = [...named].filter((kind) => totals.isProjected(table, kind));
   const describe = async (kind: string): Promise<ProjectionState> => {
     const from = ours?.get(kind)?.from;
-    const state = await readState(totals, stream, kind, mark);
-    return { kind, ...(from && { from }), ...state, failed: await hasFailed(views, stream, kind, mark) };
+    const state = await readState(totals, table, kind);
+    return { kind, ...(from && { from }), ...state, failed: await hasFailed(views, table, kind) };
   };
   return {
     projections: await Promise.all(kinds.map(describe)),
-    can_rebuild: kinds.length === 0 || (await totals.kinds.canRebuild(stream, mark)),
+    can_rebuild: kinds.length === 0 || (await totals.kinds.canRebuildAll(table.marks)),
   };
 }
 
 async function readState(
   totals: TotalsNotices,
-  stream: string,
+  table: TableMarks,
   kind: string,
-  mark: StoredMark | null,
 ): Promise<Pick<ProjectionState, 'state' | 'reason'>> {
   try {
-    if (await totals.isAwaited(stream, kind, mark)) return { state: 'awaited' };
+    if (await totals.isTableAwaited(table, kind)) return { state: 'awaited' };
   } catch (error) {
     const { code, message: reason } = asFault(error);
     if (code === 'conflict') return { state: 'refused', reason };
     throw error;
   }
-  const reason = mark && totals.kinds.describeOutdated(stream, kind, mark);
-  return reason === null ? { state: 'current' } : { state: 'outdated', reason };
+  const [reason] = table.marks.flatMap(({ stream, mark }) => totals.kinds.describeOutdated(stream, kind, mark) ?? []);
+  return reason === undefined ? { state: 'current' } : { state: 'outdated', reason };
 }
 
-async function hasFailed(views: Views, stream: string, kind: string, mark: StoredMark | null): Promise<boolean> {
-  if (!mayHaveFailed(mark?.notes, kind)) return false;
-  const { documents } = await views.documents(stream, failuresOf(kind), null, 1);
-  return documents.length > 0;
+async function hasFailed(views: Views, { marks }: TableMarks, kind: string): Promise<boolean> {
+  const suspects = marks.filter(({ mark }) => mayHaveFailed(mark.notes, kind));
+  const pages = await Promise.all(suspects.map(({ stream }) => views.documents(stream, failuresOf(kind), null, 1)));
+  return pages.some(({ documents }) => documents.length > 0);
 }

@@ -3,3 +3,4 @@ export { TABLE, TableRig } from './table-rig.ts';
 export { MemoryTables, aTotal, field, replacing, rest } from './totals.ts';
 export { withZoneRules } from './zone-rules.ts';
 export { EMITTED, EmitRig, emitting } from './emit.ts';
+export { KeyedRig } from './keyed.ts';

@@ -1,8 +1,16 @@
 import { hash } from 'node:crypto';
 import { type Clock, Fault, LruMap } from '@tidemark/kernel';
-import { Erased, type OpStore, readEmittedEnd, readEmittedList, readEnd } from '@tidemark/op-store';
+import { Erased, type Layouts, type OpStore, readEmittedEnd, readEmittedList, sumErasures } from '@tidemark/op-store';
 import type { StoredMark } from '@tidemark/views';
-import { emittedListName, emittedListOp, emittedOp, emittedTable, parseStreamName, streamName } from '@tidemark/wire';
+import {
+  emittedListName,
+  emittedListOp,
+  emittedOp,
+  emittedTable,
+  parseStreamName,
+  streamName,
+  withoutPartition,
+} from '@tidemark/wire';
 import type { EmittedRecord } from './state-fold.ts';
 
 export type EmitLog = Pick<OpStore, 'append' | 'appendIf' | 'ends' | 'floor' | 'readAhead'>;
@@ -12,13 +20,14 @@ export interface EmittedTablesOptions {
   readonly openEmitLog?: (() => Promise<EmitLog>) | undefined;
   readonly timelines?: { readonly base: bigint } | undefined;
   readonly clock: Clock;
+  readonly layouts: Pick<Layouts, 'of' | 'streamsOf'>;
 }
 
 /** What a writer has seen of the erasures. */
 interface Seen {
   /** The floor of the emitted table. */
   readonly seenFloor: bigint;
-  /** The end of the last erasure of the source. */
+  /** See `EmitCause`. */
   readonly erasedThrough: bigint;
 }
 
@@ -26,7 +35,7 @@ const APPEND_OPS_MAX = 500;
 const TABLES_MAX = 10_000;
 
 export const emittedStreamOf = (source: string, kind: string): string =>
-  streamName(parseStreamName(source)!.tenant, emittedTable(kind));
+  streamName(parseStreamName(withoutPartition(source))!.tenant, emittedTable(kind));
 
 /**
  * Appends records to their tables (PRJ-5). A record's op id comes from its event and its key, so the log drops repeats.
@@ -35,6 +44,8 @@ export const emittedStreamOf = (source: string, kind: string): string =>
  *
  *     worker   list the table ─▶ read its floor ─▶ see that the source is not erased ─▶ append if the floor is the same
  *     relay    erase the source ─▶ read the list ─▶ erase the table, which raises its floor
+ *
+ * All partitions of a table append to one stream, and count the erasures of all its streams.
  */
 export class EmittedTables {
   readonly #options: EmittedTablesOptions;
@@ -68,17 +79,19 @@ export class EmittedTables {
     }
   }
 
-  async #prepare(log: EmitLog, source: string, mark: StoredMark, kind: string): Promise<Seen> {
+  async #prepare(log: EmitLog, folded: string, mark: StoredMark, kind: string): Promise<Seen> {
+    const source = withoutPartition(folded);
     const stream = emittedStreamOf(source, kind);
     await this.#list(log, source, emittedTable(kind));
     const seenFloor = await log.floor(stream);
     const { head, cause } = await readEmittedEnd(log, stream);
-    const { erasedThrough } = await readEnd(log, source);
-    if (erasedThrough > (mark.notes?.erasedThrough ?? 0n)) {
+    const ends = await log.ends(await this.#options.layouts.streamsOf(source));
+    const erasedThrough = sumErasures(ends);
+    if (ends.find((end) => end.stream === folded)!.erasedThrough > (mark.notes?.erasedThrough ?? 0n)) {
       const fix = `if that lasts, run tidemark erase ${source} --documents-only`;
       throw new Fault('unavailable', `its states still have erased events: ${fix}`);
     }
-    if (head > seenFloor && cause?.stream !== source) {
+    if (head > seenFloor && withoutPartition(cause?.stream ?? '') !== source) {
       const what = `that table has events which did not come from ${source}`;
       throw new Fault('conflict', `${what}: rename the projection, or run tidemark erase ${stream}`);
     }
@@ -99,7 +112,9 @@ export class EmittedTables {
       new Date(this.#options.clock.now()).toISOString(),
     );
     const { kind } = await log.appendIf(emittedListName(source), [op], head);
-    if (kind !== 'appended') throw new Fault('unavailable', `another worker is changing ${emittedListName(source)}`);
+    // The partitions of a new table all come here at once.
+    if (kind !== 'appended' && !(await readEmittedList(log, source)).tables.includes(table))
+      throw new Fault('unavailable', `another worker is changing ${emittedListName(source)}`);
   }
 }
 

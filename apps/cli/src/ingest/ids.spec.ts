@@ -46,3 +46,9 @@ test.each(['id', 'whole-row'])('without deduplication, the field %s is no id, wh
   expect(() => new Ids(table, undefined, false)).toThrow('nothing was stored: give --allow-missing-ids');
   expect(() => new Ids(table, name, true)).toThrow('instead of --id');
 });
+
+test('a stored id begins with the partition key, and --id still fills the id field', () => {
+  const ids = new Ids({ name: 't', id_field: 'id', partition_key: 'order' }, 'n', false);
+  expect(ids.check({ line: 1, text: '{"order":"o","n":1}' })).toMatchObject({ text: '{"id":1,"order":"o","n":1}' });
+  expect(ids.storedId(readJson('{"id":1,"order":"o"}'))).toBe('["o","1"]');
+});

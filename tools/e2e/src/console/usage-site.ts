@@ -87,11 +87,11 @@ export class UsageSite extends Deployment {
   }
 
   /** Puts a message into the embedded queue, past ingest. */
-  async publish(table: string, body: Uint8Array): Promise<void> {
+  async publish(table: string, body: Uint8Array, queueName = 'acme'): Promise<void> {
     const dependencies = { clock: systemClock, sleeper: systemSleeper, random: systemRandom };
     const broker = await connectEmbeddedBroker({ folder: this.path('data/queue'), ...dependencies });
-    await broker.openQueue('acme', 1n << 30n);
-    await broker.publish({ queueName: 'acme', table }, body);
+    await broker.openQueue(queueName, 1n << 30n);
+    await broker.publish({ queueName, table }, body);
     await broker.close();
   }
 

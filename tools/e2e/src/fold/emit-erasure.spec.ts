@@ -1,7 +1,7 @@
 // The relay's erasure beside fold-workers that emit, on the memory models.
-import { EMITTED, EmitRig, emitting, replacing } from '@tidemark/fold/testing';
+import { EMITTED, EmitRig, KeyedRig, emitting, replacing } from '@tidemark/fold/testing';
 import { Fault } from '@tidemark/kernel';
-import { Layouts, type OpStore } from '@tidemark/op-store';
+import { Layouts, type OpStore, readEnd } from '@tidemark/op-store';
 import { eraseStream } from '@tidemark/relay';
 
 const STREAM = '0.events';
@@ -93,3 +93,20 @@ test.each(['ax', 'a1'])(
     expect(await send(rig, 'a3')).toBe('a2 a23');
   },
 );
+
+test('PRJ-5: an erasure takes what all partitions have emitted, and each of them emits again', async () => {
+  const rig = await KeyedRig.create();
+  const erasure = (stream: string) => readEnd(rig.opStore, stream);
+  const timelines = { base: 0n, async refresh() {}, jumps: async () => [], erasure };
+  const { operator } = rig.start('a', emitting(), 'a', { timelines });
+  await send(rig, 'a1 b2');
+  // The second erasure has nothing to erase in the partition of `b`.
+  for (const [erased, entries] of [
+    [2n, 'a3'],
+    [1n, 'a4 b5 c6'],
+  ] as const) {
+    expect((await erase(rig.opStore)).also_erased).toEqual([{ stream: EMITTED, erased }]);
+    await operator.erase(STREAM, 0n);
+    expect((await send(rig, entries)).split(' ').sort().join(' ')).toBe(entries);
+  }
+});

@@ -44,8 +44,8 @@ export class Eraser {
   }
 
   async #eraseLog(stream: string, head: bigint): Promise<bigint> {
-    const emitted = this.#fold.plan.emits ? new EmittedErasure(this.#log, stream) : null;
-    await emitted?.prepare(head);
+    const emitted = this.#fold.plan.emits ? new EmittedErasure(this.#log, [stream]) : null;
+    await emitted?.prepare([head]);
     const erased = await this.#log.erase(stream, head);
     await emitted?.finish();
     return erased;

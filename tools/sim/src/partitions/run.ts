@@ -5,6 +5,7 @@ import { type ConsumerRun, seedRunner } from '../consumers/run.ts';
 import { SeededChoices } from '../scheduler/choices.ts';
 import { Scheduler } from '../scheduler/scheduler.ts';
 import { Trace } from '../scheduler/trace.ts';
+import { keyedViolations, sendKeyed } from './keyed.ts';
 import { misreads, type ReadMutant } from './reader.ts';
 import { type Call, NUMBERS, type PartitionMutant, PartitionWorld, TABLE } from './world.ts';
 
@@ -12,12 +13,13 @@ export interface PartitionCase {
   readonly name: string;
   readonly about: string;
   /** The numbers in the files of the ingests after the change. 0 is a file without one. */
-  readonly files: readonly number[];
+  readonly files: readonly number[] | 'keyed';
 }
 
 export const PARTITION_CASES: readonly PartitionCase[] = [
   { name: 'split', files: [0, 0, ...NUMBERS], about: 'a split with differing files, lost ids, and failing relays' },
   { name: 'split-same-files', files: [3], about: 'the same, but all ingests get the new file at once' },
+  { name: 'keyed', files: 'keyed', about: 'a partition key with edited files, lost ids, and failing relays' },
 ];
 
 interface RunOptions {
@@ -37,15 +39,19 @@ export async function runPartitions(one: PartitionCase, seed: number, options: R
   const world = new PartitionWorld(scheduler, options.mutant ?? {});
   await world.open();
   for (let relays = 0; relays < 3; relays++) world.startRelay();
-  const sending = send(one, world, scheduler);
+  const sending = one.files === 'keyed' ? sendKeyed(world, scheduler) : send(one.files, world, scheduler);
   scheduler.wake(STORM_MS, 'calm', () => (world.network.isStormy = false));
   const isDrained = (): boolean => [...world.broker.shared.byQueue.values()].every(({ messages }) => !messages.size);
   await scheduler.run(() => scheduler.nowMs > END_MS || (scheduler.nowMs > STORM_MS + CALM_MS && isDrained()));
-  const violations = await Array.fromAsync(violationsOf(world, await sending));
+  const sent = await sending;
+  const violations = Array.isArray(sent) ? [] : await Array.fromAsync(violationsOf(world, sent));
   if (!isDrained()) violations.push('PAR-3: events are still queued');
   if (violations.length === 0) {
     let isRead = false;
-    const reading = Array.fromAsync(misreads(world, scheduler, options.mutant ?? {})).finally(() => (isRead = true));
+    const found = Array.isArray(sent)
+      ? keyedViolations(world, scheduler, sent)
+      : misreads(world, scheduler, options.mutant ?? {});
+    const reading = Array.fromAsync(found).finally(() => (isRead = true));
     await Promise.all([reading, scheduler.run(() => isRead)]);
     violations.push(...(await reading));
   }
@@ -58,7 +64,7 @@ export const runPartitionSeeds = seedRunner(runPartitions);
 const nameOf = ({ event_id, serial }: Call): string => (event_id ? `id ${event_id}` : `event ${serial}`);
 
 /** Returns the names of the acknowledged events. */
-async function send({ files }: PartitionCase, world: PartitionWorld, scheduler: Scheduler): Promise<Set<string>> {
+async function send(files: readonly number[], world: PartitionWorld, scheduler: Scheduler): Promise<Set<string>> {
   const { choices } = scheduler;
   const changeMs = scheduler.between(CHANGE_MS);
   const acknowledged = new Set<string>();
@@ -67,7 +73,7 @@ async function send({ files }: PartitionCase, world: PartitionWorld, scheduler: 
     const id = scheduler.chance(0.5) ? serial : Math.max(0, serial - choices.pick(30));
     const call = { serial, customer: choices.pick(5), ...(scheduler.chance(0.9) && { event_id: String(id) }) };
     const partitions = scheduler.nowMs < changeMs ? 0 : files[choices.pick(files.length)]!;
-    if (await world.post(call, partitions)) acknowledged.add(nameOf(call));
+    if (await world.post(call, { partitions })) acknowledged.add(nameOf(call));
     await world.time.sleep(scheduler.between([10, 400]));
   }
   return acknowledged;

@@ -1,7 +1,7 @@
 import type { Broker, QueueConsumer } from '@tidemark/broker';
 import { MemoryBroker } from '@tidemark/broker/testing';
 import { MemoryDedupeStore, MemoryDeduplicator } from '@tidemark/dedupe/testing';
-import { fixedTables, IngestService, openTable } from '@tidemark/ingest';
+import { fixedTables, IngestService, openTable, Placements, type TableSettings } from '@tidemark/ingest';
 import { MemoryConsumerStore, MemoryOpStore } from '@tidemark/op-store/testing';
 import { Intake, Router, type RouterOptions } from '@tidemark/relay';
 import { routedLog } from '@tidemark/relay/testing';
@@ -25,6 +25,8 @@ export interface PartitionMutant {
   readonly by: RegExp;
   /** The queue that ingest chooses. */
   queueOf?(call: Call, partitions: number, world: PartitionWorld): string;
+  /** Ingest trusts the partition key in its file. */
+  readonly forgetsPlacement?: true;
   router?(options: RouterOptions): Router;
   /** Changes to a relay's broker. */
   broker?(broker: Broker, router: Router): Partial<Broker>;
@@ -46,6 +48,7 @@ export class PartitionWorld {
   readonly #mutant: Partial<PartitionMutant>;
   #ids: MemoryDedupeStore | null = null;
   #relays = 0;
+  #isKeyed = false;
 
   constructor(scheduler: Scheduler, mutant: Partial<PartitionMutant>) {
     this.#scheduler = scheduler;
@@ -68,9 +71,13 @@ export class PartitionWorld {
     this.#ids = null;
   }
 
-  /** Posts to an ingest whose file has this number. Returns true if the event is acknowledged. */
-  async post(call: Call, partitions: number): Promise<boolean> {
+  /** Posts to an ingest whose file has these members. Returns true if the event is acknowledged. */
+  async post(call: Call, file: Pick<TableSettings, 'partitions' | 'partitionKey'>): Promise<boolean> {
     const { broker, time } = this;
+    const { partitions } = file;
+    this.#isKeyed ||= file.partitionKey !== undefined;
+    const hasPlacements = this.#isKeyed && !this.#mutant.forgetsPlacement;
+    const log = { info() {}, warn() {}, error() {} };
     const publish: Broker['publish'] = (topic, ...rest) => {
       const queue = partitions === 0 ? undefined : this.#mutant.queueOf?.(call, partitions, this);
       return broker.publish({ ...topic, queueName: queue ?? topic.queueName }, ...rest);
@@ -79,7 +86,8 @@ export class PartitionWorld {
       deduplicator: new MemoryDeduplicator((this.#ids ??= new MemoryDedupeStore({ clock: time, random: time.random }))),
       broker: overriding(broker, { publish }),
       // The repeats of an id differ on purpose.
-      tables: fixedTables({ 0: [{ ...openTable('calls'), partitions, rejects: 'off' }] }),
+      tables: fixedTables({ 0: [{ ...openTable('calls'), ...file, rejects: 'off' }] }),
+      placements: hasPlacements ? new Placements({ broker, clock: time, log }) : null,
       clock: time,
       sleeper: time,
       leaseMs: 5000,
