@@ -31,7 +31,7 @@ const HELP = `npm run bench -- scale [--quick] [PART...]
   snapshot   pages that an append reads while a snapshot is open
   ingest, relays, workers
              the same events with 1, 2 and 4 replicas of that service, and the takeover after a kill
-  partitions one table from POST to total on DynamoDB and NATS, with and without 16 partitions
+  partitions one table from POST to total or states on DynamoDB and NATS, with and without 16 partitions
   idle-partitions
              requests a second of the same deployment at rest, with and without 64 partitions
 

@@ -14,15 +14,16 @@ import { connect } from 'nats';
 import { makeTables } from '../fold/make-tables.ts';
 import { getJson, nodeServer } from '../peers/processes.ts';
 import { ADDRESSES, type App, APPS, metricOf, postJson, ROOT } from './deployment.ts';
+import type { Workload } from './workloads.ts';
 
 /** A twentieth of AWS's limit, so that one machine can saturate 16 keys. */
 const UNITS_PER_SECOND = 50;
-const CUSTOMERS = 10;
+const READS = 20;
 const POST_EVENTS = 1000;
 const RUN_MS_MAX = 300_000;
 
 export interface Turn {
-  /** Events a second until they are in the total, and until they are in the log. */
+  /** Events a second until they are folded, and until they are in the log. */
   readonly rate: number;
   readonly logRate: number;
   /** Write units for an event. */
@@ -33,15 +34,17 @@ export interface Turn {
   readonly folded: readonly number[];
 }
 
-/** The services on servers of their own, with the table `calls` and one total. The ids are embedded. */
+/** The services on servers of their own, with the table `calls`. The ids are embedded. */
 export class PartitionedTable {
   readonly #env: Record<string, string>;
   readonly #proxy: FaultProxy;
+  readonly #workload: Workload;
   readonly #replicas: Record<App, Server[]> = { ingest: [], relay: [], 'fold-worker': [] };
   #units = { log: 0, views: 0 };
   #events = 0;
 
-  private constructor(env: Record<string, string>, proxy: FaultProxy) {
+  private constructor(env: Record<string, string>, proxy: FaultProxy, workload: Workload) {
+    this.#workload = workload;
     this.#env = env;
     this.#proxy = proxy;
     proxy.add((call, forward) => {
@@ -59,7 +62,7 @@ export class PartitionedTable {
 
   /** Calls `work` once every stream has some events. */
   static async run<T>(
-    partitions: number,
+    workload: Workload,
     work: (table: PartitionedTable) => Promise<T>,
     settings: Record<string, string> = {},
   ): Promise<T> {
@@ -73,11 +76,9 @@ export class PartitionedTable {
     assert(dynamodb.kind !== 'absent' && nats.kind !== 'absent', 'the DynamoDB stand-in or nats-server is missing');
     const folder = mkdtempSync(path.join(tmpdir(), 'tidemark-partitions-'));
     ending.defer(() => rmSync(folder, { recursive: true }));
-    const file = {
-      revision: 1,
-      totals: { usage: { by: ['customer'], sum: ['n'] } },
-      ...(partitions && { partitions }),
-    };
+    const { partitions, module } = workload;
+    const file = { ...workload.file, ...(partitions && { partitions }) };
+    if (module !== undefined) writeFileSync(`${folder}/module.mjs`, module);
     mkdirSync(`${folder}/tables/0/tables`, { recursive: true });
     writeFileSync(`${folder}/tables/0/tables/calls.json`, JSON.stringify(file));
     const proxy = ending.adopt(await startFaultProxy(dynamodb.endpoint), (one) => one.close());
@@ -93,9 +94,10 @@ export class PartitionedTable {
       NATS_URL: nats.endpoint,
       TIDEMARK_DATA: `${folder}/data`,
       TIDEMARK_TABLES_DIR: `${folder}/tables`,
+      ...(module && { FOLD_REDUCERS: `${folder}/module.mjs` }),
       ...settings,
     };
-    const table = new PartitionedTable(env, proxy);
+    const table = new PartitionedTable(env, proxy, workload);
     ending.defer(
       async () => void (await Promise.all(APPS.flatMap((app) => table.#replicas[app].map((one) => one.stop())))),
     );
@@ -127,10 +129,24 @@ export class PartitionedTable {
     for (let left = events; left > 0; left -= POST_EVENTS) await this.#post(Math.min(left, POST_EVENTS));
     const intake = `${this.#replicas.relay[0]!.endpoint}/v1/intake?wait=50`;
     const logRate = await until(async () => (await getJson<{ pending: number }>(intake)).pending === 0);
-    const rate = await until(() => this.#isCounted());
+    const rate = await until(() => this.#workload.isFolded(this.#replicas['fold-worker'][0]!.endpoint, this.#events));
     const [appended, folded] = (await this.#work()).map((now, app) => now.map((one, at) => one - before[app]![at]!));
     const { log, views } = this.#units;
     return { rate, logRate, logUnits: log / events, viewUnits: views / events, appended: appended!, folded: folded! };
+  }
+
+  /** The DynamoDB calls for the read of one state. They include what the idle services send meanwhile. */
+  async callsOfRead(): Promise<number> {
+    this.#proxy.traffic();
+    for (let n = 1; n <= READS; n++) {
+      const route = `/v1/streams/0.calls/documents/account/${this.#workload.customerOf(n)}`;
+      assert('fields' in (await getJson<object>(this.#replicas['fold-worker'][0]!.endpoint + route)));
+    }
+    return this.#countCalls() / READS;
+  }
+
+  #countCalls(): number {
+    return Object.values(this.#proxy.traffic().requests).reduce((sum, one) => sum + one, 0);
   }
 
   /** Requests a second. */
@@ -141,28 +157,19 @@ export class PartitionedTable {
     this.#proxy.traffic();
     await sleep(1000 * secs);
     await connection.close();
-    const dynamodb = Object.values(this.#proxy.traffic().requests).reduce((sum, one) => sum + one, 0);
-    return { nats: nats / secs, dynamodb: dynamodb / secs };
+    return { nats: nats / secs, dynamodb: this.#countCalls() / secs };
   }
 
   async #post(count: number): Promise<void> {
     const numbers = Array.from({ length: count }, () => ++this.#events);
-    const events = numbers.map((n) => ({ event_id: `e${n}`, customer: n % CUSTOMERS, n, text: 'x'.repeat(240) }));
+    const events = numbers.map((n) => ({
+      event_id: `e${n}`,
+      customer: this.#workload.customerOf(n),
+      n,
+      text: 'x'.repeat(240),
+    }));
     const response = await postJson(`${this.#replicas.ingest[0]!.endpoint}/v1/ingest?table=calls`, events);
     assert.equal(((await response.json()) as { succeeded: number }).succeeded, count);
-  }
-
-  /** Throws if the total has enough events, but not exactly those that were posted. */
-  async #isCounted(): Promise<boolean> {
-    const worker = this.#replicas['fold-worker'][0]!.endpoint;
-    const response = await fetch(`${worker}/v1/streams/0.calls/documents/usage?min_seq=head&wait=50`);
-    type Group = { fields: { body: { count: number; sum: { n: number } } } };
-    const { documents = [] } = (await response.json()) as { documents?: Group[] };
-    const count = documents.reduce((all, { fields }) => all + fields.body.count, 0);
-    const sum = documents.reduce((all, { fields }) => all + fields.body.sum.n, 0);
-    if (count < this.#events) return false;
-    assert.deepEqual([count, sum], [this.#events, (this.#events * (this.#events + 1)) / 2]);
-    return true;
   }
 
   #work(): Promise<number[][]> {

@@ -2,8 +2,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Row } from '../measure/publish.ts';
 import { figure, printMarkdown } from '../measure/report.ts';
 import { Database } from './database.ts';
-import type { Run } from './figures.ts';
+import type { Figures, Run } from './figures.ts';
 import { PartitionedTable, type Turn } from './partitioned-table.ts';
+import { statesOver, totalOver } from './workloads.ts';
 
 const PARTITIONS = 16;
 /** Ingest checks its queues every 15 seconds, so the idle time is a multiple of that. */
@@ -14,22 +15,23 @@ const SETTLE_MS = 6000;
 /** Until ingest has seen that the queues are empty. */
 const REST_MS = 17_000;
 
-/** One table from POST to total on DynamoDB and NATS, behind a scaled-down write limit for each partition key. */
+/** One table from POST to total or states on DynamoDB and NATS, behind a scaled-down write limit for each key. */
 export async function partitions({ postgres, figures, isQuick }: Run): Promise<void> {
   const { streamEvents } = isQuick ? QUICK : FULL;
-  const whole = await PartitionedTable.run(0, (table) => table.measure(streamEvents));
+  await measureStates(figures, streamEvents);
+  const whole = await PartitionedTable.run(totalOver(0), (table) => table.measure(streamEvents));
   const turn = async (table: PartitionedTable, relays: number, workers: number): Promise<Turn> => {
     await table.scale(relays, workers);
     await sleep(SETTLE_MS);
     return table.measure(PARTITIONS * streamEvents);
   };
-  const [one, two, four] = await PartitionedTable.run(PARTITIONS, async (table) => {
+  const [one, two, four] = await PartitionedTable.run(totalOver(PARTITIONS), async (table) => {
     return [await turn(table, 1, 1), await turn(table, 2, 1), await turn(table, 4, 4)] as const;
   });
   // On DynamoDB, workers divide the shards of the table's change stream, and the stand-in has only one.
   const database = await Database.make(postgres, 'partitions');
   const stores = { RELAY_STORE: 'postgres', FOLD_OP_STORE: 'postgres', FOLD_VIEWS: 'postgres' };
-  const onPostgres = await PartitionedTable.run(PARTITIONS, (table) => turn(table, 4, 4), {
+  const onPostgres = await PartitionedTable.run(totalOver(PARTITIONS), (table) => turn(table, 4, 4), {
     ...stores,
     DATABASE_URL: database.url,
   }).finally(() => database.close());
@@ -58,13 +60,38 @@ export async function partitions({ postgres, figures, isQuick }: Run): Promise<v
   };
 }
 
+/** Each run compares every state with its expected value. */
+async function measureStates(figures: Figures, streamEvents: number): Promise<void> {
+  const plain = await PartitionedTable.run(statesOver(0), (table) => table.measure(streamEvents));
+  const [keyed, callsOfRead] = await PartitionedTable.run(statesOver(PARTITIONS), async (table) => {
+    return [await table.measure(PARTITIONS * streamEvents), await table.callsOfRead()] as const;
+  });
+  const withHotKey = statesOver(PARTITIONS, { hasHotKey: true });
+  const hot = await PartitionedTable.run(withHotKey, (table) => table.measure(2 * streamEvents));
+  const turns = Object.entries({
+    'One stream': plain,
+    '16 partitions by key': keyed,
+    'Half of the events on one key': hot,
+  });
+  printMarkdown(
+    ['Table with states', 'Events a second', 'Of one stream'],
+    turns.map(([name, { rate }]) => [name, figure(rate), figure(rate / plain.rate)]),
+  );
+  figures.add('States: rate of 16 partitions by key / that of one stream', keyed.rate / plain.rate);
+  figures.add('The same with half of the events on one key', hot.rate / plain.rate);
+  figures.add('DynamoDB calls for the read of one state of 16 partitions', callsOfRead);
+  figures.published['partition-keys'] = {
+    rows: Object.fromEntries(turns.map(([name, { rate }]) => [name, { rate, ratio: rate / plain.rate }])),
+  };
+}
+
 function publishedRow({ rate, logUnits }: Turn): Row {
   return { rate, logUnits };
 }
 
 export async function idlePartitions({ figures, isQuick }: Run): Promise<void> {
   const idle = (count: number) =>
-    PartitionedTable.run(count, async (table) => {
+    PartitionedTable.run(totalOver(count), async (table) => {
       await sleep(REST_MS);
       return table.idleRequests((isQuick ? QUICK : FULL).idleSecs);
     });

@@ -103,6 +103,11 @@ const COLUMNS = {
     'Busiest relay': '{relayShare} x',
     'Busiest worker': '{workerShare} x',
   },
+  'partition-keys': {
+    'Table with states': '{name}',
+    'Events a second': '{rate}',
+    'Of one stream': '{ratio} x',
+  },
 };
 
 const FIELD = /\{(\w+)\}/g;
@@ -120,7 +125,10 @@ export function figureBlocks(source: SourceFile): Record<string, Blocks> {
     Object.fromEntries(names.map((name) => [`figures-${name}`, fullTable(figures[name], COLUMNS[name])]));
   return {
     'README.md': { 'figures-summary': summary(figures) },
-    'docs/operating/performance.md': tables('whole-path', 'steady', 'peers', 'queries', 'projections', 'partitions'),
+    'docs/operating/performance.md': {
+      ...tables('whole-path', 'steady', 'peers', 'queries', 'projections'),
+      ...tables('partitions', 'partition-keys'),
+    },
     'docs/operating/sizing.md': {
       ...tables('cores', 'spread', 'large'),
       'figures-units': steadyUnits(figures),
