@@ -40,25 +40,24 @@ test.each(['', '0', '2.9f86d081.512', '2.9f86d081.-1.0', '2.9f86d081.92233720368
 const FAR = 512n + 10_001n;
 
 test.each([
-  ['snapshot', 'a new subscriber', null, at(), true],
-  ['snapshot', 'another epoch', at({ epoch: 1 }), at(), true],
-  ['snapshot', 'another epoch within a snapshot', at({ epoch: 1, after: 'a' }), at(), true],
-  ['snapshot', 'other reducers in the same epoch', at({ revisions: '00000000' }), at(), true],
-  ['continue', 'an unfinished snapshot', at({ after: 'a' }), at({ through: FAR }), false],
-  ['nothing', 'a view that fell back', at({ through: 513n }), at(), true],
-  ['nothing', 'a view that fell back within a snapshot', at({ through: 513n, after: 'a' }), at(), true],
-  ['snapshot', 'a view that lost late ops', at({ late: 4 }), at(), true],
-  ['nothing', 'a subscriber with everything', at(), at(), true],
-  ['changes', 'new ops', at({ through: 511n }), at(), true],
-  ['changes', 'a late op', at({ late: 2 }), at(), true],
-  ['nothing', 'new ops and other reducers here', at({ through: 511n }), at(), false],
-  ['changes', '10,000 ops', at(), at({ through: FAR - 1n }), true],
-  ['snapshot', 'more than 10,000 ops', at(), at({ through: FAR }), true],
-  ['changes', 'more than 10,000 ops during a snapshot', at({ isFresh: true }), at({ through: FAR }), true],
-  ['changes', '100 late ops', at({ late: 3 }), at({ late: 103 }), true],
-  ['snapshot', 'more than 100 late ops', at({ late: 3 }), at({ late: 104 }), true],
-] as const)('LIF-18, LIF-20: %s for %s', (step, _, since, shown, mayName) => {
-  expect(nextStep(since, shown, mayName)).toBe(step);
+  ['snapshot', 'a new subscriber', null, at()],
+  ['snapshot', 'another epoch', at({ epoch: 1 }), at()],
+  ['snapshot', 'another epoch within a snapshot', at({ epoch: 1, after: 'a' }), at()],
+  ['snapshot', 'other reducers in the same epoch', at({ revisions: '00000000' }), at()],
+  ['continue', 'an unfinished snapshot', at({ after: 'a' }), at({ through: FAR })],
+  ['nothing', 'a view that fell back', at({ through: 513n }), at()],
+  ['nothing', 'a view that fell back within a snapshot', at({ through: 513n, after: 'a' }), at()],
+  ['snapshot', 'a view that lost late ops', at({ late: 4 }), at()],
+  ['nothing', 'a subscriber with everything', at(), at()],
+  ['changes', 'new ops', at({ through: 511n }), at()],
+  ['changes', 'a late op', at({ late: 2 }), at()],
+  ['changes', '10,000 ops', at(), at({ through: FAR - 1n })],
+  ['snapshot', 'more than 10,000 ops', at(), at({ through: FAR })],
+  ['changes', 'more than 10,000 ops during a snapshot', at({ isFresh: true }), at({ through: FAR })],
+  ['changes', '100 late ops', at({ late: 3 }), at({ late: 103 })],
+  ['snapshot', 'more than 100 late ops', at({ late: 3 }), at({ late: 104 })],
+] as const)('LIF-18, LIF-20: %s for %s', (step, _, since, shown) => {
+  expect(nextStep(since, shown)).toBe(step);
 });
 
 test('a stream without a mark has a position too', () => {

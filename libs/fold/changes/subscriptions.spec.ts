@@ -239,15 +239,14 @@ test('LIF-20: a page that was read while the view switched is not sent', async (
   expect([subscriber.resets, subscriber.isComplete]).toEqual([2, false]);
 });
 
-test('LIF-18: only a worker with the reducers of the view names changes', async () => {
+test('LIF-18: a worker without the reducers of the view sends a snapshot in place of changes', async () => {
   const { world, subscriber, old } = await begun('a');
-  const subscriptions = await upgraded(world);
+  await upgraded(world);
   while (await subscriber.read(old));
   await world.write('both', 'a');
   await settle(world);
-  expect(await subscriber.read(old)).toBe(false);
-  expect(await subscriber.read(subscriptions)).toBe(true);
-  expect([...subscriber.documents.keys()]).toEqual(['a', 'a-1']);
+  expect(await subscriber.read(old)).toBe(true);
+  expect([subscriber.resets, [...subscriber.documents.keys()]]).toEqual([3, ['a', 'a-1']]);
 });
 
 test('LIF-18: an op that takes effect after the watermark has passed it is a change', async () => {

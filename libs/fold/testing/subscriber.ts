@@ -26,6 +26,7 @@ export function subscriptionsOf(
     log: { warn() {} },
     metrics: { waiting() {}, delivered() {}, dropped() {} },
     readersMax: 100,
+    snapshotPauseMs: 0,
     heartbeatMs: 15_000,
     slowMs: 30_000,
     stopping: never,
