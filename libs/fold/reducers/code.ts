@@ -7,7 +7,7 @@
  */
 import type { ReducerRevisions, StoredMark } from '@tidemark/views';
 import { NO_PROJECTIONS, type Projections, projectedKinds } from '../projections/projections.ts';
-import { digestsIn } from './edits.ts';
+import { digestOf, digestsIn, isBuiltInDigest } from './edits.ts';
 import { type Reducer, revisionsOf } from './reducer.ts';
 
 export interface CodeOptions {
@@ -46,7 +46,8 @@ export class Code {
       ...projections.all.map(({ kind, revision }) => projectionPart(kind, revision)),
     ];
     this.reducers = reducers;
-    this.parts = [...digests, ...revisions].sort();
+    const builtIn = reducers.flatMap((reducer) => digestOf(reducer) ?? []).filter(isBuiltInDigest);
+    this.parts = [...digests, ...builtIn, ...revisions].sort();
     this.hasModule = digests.length > 0;
     this.rivals = rivals;
     this.#earlierDigests = earlierDigests;
@@ -56,15 +57,24 @@ export class Code {
     return hasAll(this.parts, epoch);
   }
 
-  /** Whether this worker does not run the epoch only because 0.13.0 has computed its digest. */
+  /**
+   * Whether this worker does not run the epoch only because 0.13.0 has computed its digest, or has noted none. That
+   * release noted no domains, and the digest of a reducer only with its first op.
+   */
   inherits(epoch: Epoch): boolean {
-    return !this.runs(epoch) && hasAll([...this.parts, ...this.#earlierDigests], epoch);
+    const unnoted = epoch.notes?.domains === undefined ? partsOf(epoch).filter(isBuiltInDigest) : [];
+    return !this.runs(epoch) && hasAll([...this.parts, ...this.#earlierDigests, ...unnoted], epoch);
   }
 
   /** Returns the rivals that run the epoch, and would not run `next` in its place. */
   keepersOf(epoch: Epoch, next?: Epoch): Rival[] {
     const runs = ({ parts }: Rival, which: Epoch): boolean => (parts ? hasAll(parts, which) : !this.runs(which));
     return this.rivals().filter((rival) => runs(rival, epoch) && !(mayReplace(epoch, next) && runs(rival, next!)));
+  }
+
+  /** Whether the other workers count this one among `keepersOf`. */
+  keeps(epoch: Epoch, next: Epoch): boolean {
+    return this.runs(epoch) && !(mayReplace(epoch, next) && this.runs(next));
   }
 
   isKept(epoch: Epoch, next?: Epoch): boolean {
@@ -90,7 +100,8 @@ const hasAll = (parts: readonly string[], epoch: Epoch): boolean =>
   partsOf(epoch).every((part) => parts.includes(part));
 
 function partsOf({ revisions: { reducers, projections }, notes }: Epoch): string[] {
-  const parts = [reducersPart(reducers), ...[...reducers.keys()].flatMap((domain) => digestsIn(notes, domain))];
+  const parts = [reducersPart(reducers)];
+  for (const [domain, revision] of reducers) parts.push(...digestsIn(notes, { domain, revision }));
   for (const [kind, revision] of projections?.kinds ?? []) parts.push(projectionPart(kind, revision));
   if (projections?.kinds.size) parts.push(projections.digest);
   return parts.filter((part) => part !== '');

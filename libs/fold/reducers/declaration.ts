@@ -15,7 +15,7 @@ export interface Declaration {
 type Template = string;
 
 export interface DomainDeclaration {
-  /** Must be raised whenever the result for some op changes. Documents are then folded again. */
+  /** Where retention has deleted ops, it must be raised whenever the result for some op changes. */
   readonly revision: number;
   /**
    * The fields' declarations, by kind and then by field. A name that ends in `*` matches every name with that prefix.

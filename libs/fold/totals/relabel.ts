@@ -1,9 +1,9 @@
 // An epoch that other code has begun needs no rebuild if this worker's code gives the same rows. Its mark is then only
 // relabelled with that code (PRJ-4).
-import type { MarkNotes, ProjectionsEntry, StoredMark } from '@tidemark/views';
+import { type MarkNotes, NO_NOTES, type ProjectionsEntry, type StoredMark } from '@tidemark/views';
 import { isDeepStrictEqual } from 'node:util';
 import { projectedKinds } from '../projections/projections.ts';
-import { isEdited, withDigests } from '../reducers/edits.ts';
+import { hasOtherRules, withOnlyDigests } from '../reducers/edits.ts';
 import { ANY_DOMAIN, type Reducer, ownsKind } from '../reducers/reducer.ts';
 import { type StreamRevisions, hasReducersOf, isOfLaterRelease, revisionOf } from './revisions.ts';
 
@@ -31,7 +31,7 @@ export function isUnaffected(
   const isUnchanged = (reducer: Reducer, at: number): boolean =>
     reducer.domain === names[at] &&
     reducer.revision === revisions.reducers.get(reducer.domain) &&
-    !isEdited(reducer, { revisions, notes });
+    !hasOtherRules(reducer, notes);
   if (used.length < domains.length || !used.every(isUnchanged)) return false;
 
   // An op of another domain is not folded into a kind that a reducer or a projection has.
@@ -45,12 +45,15 @@ export function isUnaffected(
 /** Returns the label of an epoch for which `isUnaffected` holds. Its projections have had no event to miss. */
 export function labelOfUnaffected(stream: string, { revisions, notes }: StoredMark, wanted: StreamRevisions): Label {
   const { reducers, projections } = wanted.next(stream, revisions);
-  const used = usedReducers(wanted.code.reducers, notes!.domains!);
   return {
     revisions: { reducers, totals: revisions.totals, ...(projections && { projections }) },
-    notes: withDigests({ ...notes!, declared: new Map(), pausedAt: undefined, lostAfter: undefined }, used),
+    notes: withCodeOf(wanted, { ...notes!, pausedAt: undefined, lostAfter: undefined }),
   };
 }
+
+/** Returns the notes with the digests of this worker's reducers, for an epoch that no other code has folded. */
+export const withCodeOf = ({ code: { reducers } }: StreamRevisions, notes: MarkNotes): MarkNotes =>
+  withOnlyDigests(notes, reducers, usedReducers(reducers, notes.domains ?? []));
 
 /** Returns the label of an epoch that this worker's code inherits. */
 export function labelOfInherited({ revisions, notes }: StoredMark, { code, projections }: StreamRevisions): Label {
@@ -58,7 +61,7 @@ export function labelOfInherited({ revisions, notes }: StoredMark, { code, proje
   const entry = revisions.projections;
   return {
     revisions: { ...revisions, ...(entry && { projections: { ...entry, digest: projections.digests[0]! } }) },
-    notes: notes && withDigests({ ...notes, declared: new Map() }, noted),
+    notes: withOnlyDigests(notes ?? NO_NOTES, code.reducers, noted),
   };
 }
 
@@ -74,7 +77,7 @@ function mayBeFed(entry: ProjectionsEntry | undefined, domains: readonly string[
 }
 
 /** Returns the reducer of each domain that has one. */
-export function usedReducers(reducers: readonly Reducer[], domains: readonly string[]): Reducer[] {
+function usedReducers(reducers: readonly Reducer[], domains: readonly string[]): Reducer[] {
   const find = (name: string): Reducer | undefined => reducers.find(({ domain }) => domain === name);
   return domains.flatMap((domain) => find(domain) ?? find(ANY_DOMAIN) ?? []);
 }
