@@ -217,6 +217,15 @@ describe('PRJ-5: a refused state emits nothing, and its repair emits what was he
     expect(await send(rig, 'a3')).toBe('a1 b1 a12 a123');
   });
 
+  test('states that still have a voided event, while their rebuild runs', async () => {
+    const module = emitting('', {
+      emit: ({ data: { after } }) => (['x1', '1', '2'].includes(after!) ? { told: after } : null),
+    });
+    const rig = await running(`${'cy '.repeat(60)}ax bx`, module);
+    rig.setFile(STREAM, { revision: 2, void: [voidOf('x')] });
+    expect(await send(rig, 'b2 a1')).toBe('2 1');
+  });
+
   test('a key that has failed in emit', async () => {
     const rig = await running('a1 a2', emitting('', { emit: typo }));
     expect(await rig.living.get('old')!.read('account', 'a')).toMatch(/lacks the event "e1".*a typo/);
@@ -287,6 +296,22 @@ describe('PRJ-5: a worker that cannot emit says why, pauses its projections, and
     await rig.append(EMITTED, anEvent('own', 1));
     rig.start('worker', emitting(), 'a');
     await expectPause(rig, /events which did not come from 0.events/, () => rig.opStore.erase(EMITTED));
+  });
+
+  test('beside a projection that can emit, a lasting fault is reported, and not logged again and again', async () => {
+    const rig = new EmitRig();
+    const projections = [
+      { ...ACCOUNT, kind: 'quiet', emit: () => null },
+      { ...ACCOUNT, ...LETTERS },
+    ];
+    const log = { info() {}, warn: jest.fn() };
+    const openEmitLog = () => Promise.reject(new Fault('unavailable', 'down'));
+    const { worker } = rig.start('worker', { projections }, 'a', { log, openEmitLog });
+    await send(rig, 'a1');
+    log.warn.mockClear();
+    await rig.run();
+    expect(log.warn).not.toHaveBeenCalled();
+    expect(worker.status().mismatches).toEqual([expect.stringMatching(/account can emit .*: down/)]);
   });
 
   test('while a worker without emit never opens the log for appends', async () => {
