@@ -128,14 +128,15 @@ test('PAR-10: a backup from before the first event takes back the partitions fro
 
 test('PAR-10: states and records go on after a cut', async () => {
   await using site = await keyedSite('sqlite');
+  // Retention waits for the fold's next report.
+  site.set({ FOLD_SWEEP_SECS: '10' });
   await start(site);
   await site.send(calls(0, 20));
   await expectStates(site, 20);
-  // A fold-worker reports its progress when it starts.
-  await site.stop(['relay', 'fold-worker']);
+  await site.stop(['relay']);
   const rules = [{ streams: ['0.calls'], age: '1s', then: 'delete' }];
   site.set({ RELAY_RETENTION_FILE: site.write('retention.json', { rules }), RELAY_RETENTION_SECS: '1' });
-  await start(site, ['relay']);
+  await site.start(['relay']);
   await untilPasses(async () =>
     expect(await site.get('fold-worker', '/v1/streams/0.calls/projections')).toMatchObject({ can_rebuild: false }),
   );
