@@ -200,6 +200,12 @@ function bufferingRecords(parts: WorkerParts, process: SimProcess): WorkerParts 
   return { ...parts, opStore: proxied(opStore, { append }) };
 }
 
+function reversingRecords(parts: WorkerParts): WorkerParts {
+  const { opStore } = parts;
+  const append: OpStore['append'] = (stream, ops) => opStore.append(stream, ops.toReversed());
+  return { ...parts, opStore: proxied(opStore, { append }) };
+}
+
 /** Each epoch seems to emit from the first event. */
 function forgettingStarts(parts: WorkerParts): WorkerParts {
   const { views } = parts;
@@ -238,6 +244,12 @@ export const STATES_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
   },
   'state stored before its record': {
     meddle: bufferingRecords,
+    caughtIn: 'fold-emits',
+    caught: /PRJ-5: .* has no record/,
+    firstSeed: 19,
+  },
+  'records stored in reverse': {
+    meddle: reversingRecords,
     caughtIn: 'fold-emits',
     caught: /PRJ-5: .* has its record after/,
   },
