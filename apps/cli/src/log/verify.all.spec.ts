@@ -38,8 +38,10 @@ beforeEach(async () => {
   ({ opStore } = await connectSqliteInline(path.join(folder, 'relay.sqlite'), clock));
   await opStore.append('s', [set(1), set(2), set(3), { ...set(4, 'd3'), field: '', opType: 'delete' }]);
   views = await openScratchViews(folder);
-  await views.saveMark('s', FIRST_EPOCH, NOTHING_FOLDED, 0, NO_REVISIONS);
-  await repairView({ opStore, views, reducers: withBuiltIn([]), clock }, 's');
+  const reducers = withBuiltIn([]);
+  const revisions = { ...NO_REVISIONS, reducers: new Map(reducers.map(({ domain, revision }) => [domain, revision])) };
+  await views.saveMark('s', FIRST_EPOCH, NOTHING_FOLDED, 0, revisions);
+  await repairView({ opStore, views, reducers, clock }, 's');
   const print = (text: unknown, ...rest: unknown[]) => {
     printed += String(text);
     for (const done of rest) if (typeof done === 'function') done();

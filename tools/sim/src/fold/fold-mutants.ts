@@ -257,6 +257,6 @@ export const STATES_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
     meddle: forgettingStarts,
     caughtIn: 'fold-emits-edited',
     caught: /PRJ-5: .* although its states had been shown before/,
-    firstSeed: 2,
+    firstSeed: 23,
   },
 };

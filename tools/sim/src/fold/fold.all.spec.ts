@@ -28,7 +28,9 @@ test(
       addFoldCounts(counts, first.anomalies);
       addFoldCounts(counts, others.anomalies);
     }
-    expect(Object.entries(counts).filter(([, count]) => count === 0)).toEqual([]);
+    // These storms have no projections. Those of states.all.spec.ts must emit.
+    const { emitted: _, ...met } = counts;
+    expect(Object.entries(met).filter(([, count]) => count === 0)).toEqual([]);
   },
   HANG_MS,
 );
