@@ -12,6 +12,7 @@ const SEEDS: Readonly<Record<string, readonly number[]>> = {
   'fold-states-erased': [1, 2],
   'fold-edits': [1, 2],
   'fold-emits': [1, 3],
+  'fold-emits-edited': [4, 27],
   'fold-emits-erased': [1],
 };
 
