@@ -17,6 +17,6 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
       # The libraries that the package bundles are dev dependencies too.
       - run: npm audit --package-lock-only --include=dev --audit-level=high

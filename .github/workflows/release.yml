@@ -24,7 +24,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
       - id: list
         run: |
           names=()
@@ -45,7 +45,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
-      image: node:20.20.2-bookworm
+      image: node:26.15.1-bookworm
       # Tests attach strace to servers, and mount small disks to fill them.
       options: --init --privileged --shm-size 1g
     env:
@@ -79,7 +79,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
       - if: startsWith(matrix.step, 'kubernetes/')
         uses: azure/setup-helm@v4
         with:
@@ -119,7 +119,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci --ignore-scripts --no-audit --no-fund
       - run: npm pack
       - run: npx nx build client

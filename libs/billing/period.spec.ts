@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { guessNextPeriod, labelOf, parsePeriod, periodOptions } from './period.ts';
 
 test.each([
@@ -84,12 +84,12 @@ describe.each(Array.from({ length: 31 }, (_, index) => index + 1))('the cycle fr
     }
   });
 
-  test('has the latest period that has ended at UTC+14 as its last one', () => {
+  test('has the latest period that has ended at UTC+14 as its last one', async () => {
     const property = fc.property(fc.nat(71), fc.double({ min: 0, max: 1, noNaN: true }), (index, share) => {
       const endMs = Date.parse(periodAt(index).to) - 14 * HOUR_MS;
       const nextEndMs = Date.parse(periodAt(index + 1).to) - 14 * HOUR_MS;
       expect(lastAt(endMs + Math.floor(share * (nextEndMs - 1 - endMs)))).toEqual(periodAt(index));
     });
-    fc.assert(property);
+    await fc.assert(property);
   });
 });

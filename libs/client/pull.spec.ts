@@ -1,6 +1,6 @@
 import { until } from '@tidemark/kernel/testing';
 import { encodePage } from '@tidemark/wire';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { EventStreamParser, type StreamItem } from './pull.ts';
 import { connectRelay } from './relay-client.ts';
 import type { RetryRules } from './service.ts';
@@ -155,9 +155,9 @@ test('events, comments and the time to come again are read, and an event that is
   expect(parse('retry: soon\n\ndata:  a\n\n')).toEqual([{ kind: 'event', data: ' a' }]);
 });
 
-test('a stream may be cut anywhere', () => {
+test('a stream may be cut anywhere', async () => {
   const cut = fc.array(fc.nat({ max: STREAM.length }), { maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(cut, (places) => {
       const sorted = [0, ...places.sort((a, b) => a - b), STREAM.length];
       expect(parse(...sorted.slice(1).map((to, i) => STREAM.slice(sorted[i], to)))).toEqual(ITEMS);

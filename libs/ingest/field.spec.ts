@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { findIn, memberField, parseField, readJson } from '@tidemark/wire';
 import { rewrite } from './field.ts';
 
@@ -67,8 +67,8 @@ test('SEC-2: __proto__ can be added and changed', () => {
   expect(rewrite('{"__proto__":1}', [at('__proto__', 'x')], [])).toBe('{"__proto__":"x"}');
 });
 
-test('ING-9: an edited record is the record with the edit, and nothing else', () => {
-  fc.assert(
+test('ING-9: an edited record is the record with the edit, and nothing else', async () => {
+  await fc.assert(
     fc.property(
       fc.dictionary(fc.string(), fc.jsonValue(), { minKeys: 1 }),
       fc.string(),

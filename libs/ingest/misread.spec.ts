@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { IngestWorld, NDJSON, ndjson } from './testing/world.ts';
 import { ARRAY_IN_LINE, COMMA_AFTER_LINE, SEVERAL_DOCUMENTS, SEVERAL_IN_LINE, misreading } from './misread.ts';
 
@@ -40,7 +40,7 @@ test('ING-11: of several such records the error names the first, and suggests on
 test('ING-11: any record that is printed with line breaks is found', async () => {
   const record = fc.dictionary(fc.string(), fc.jsonValue(), { minKeys: 1 });
   await fc.assert(
-    fc.asyncProperty(record, async (value) => {
+    fc.property(record, async (value) => {
       expect(await problemOf(JSON.stringify(value, null, 1))).toBe(AS_JSON);
       expect(await problemOf(`${JSON.stringify(value)}\n{"event_id":1}`)).toBeNull();
     }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Fault } from '@tidemark/kernel';
 import { IngestWorld, NDJSON, key } from './testing/world.ts';
 
@@ -40,7 +40,7 @@ test('ING-2: whatever fails, a client that repeats its batch until it succeeds h
     inFlightMax: fc.constantFrom(1, 7, 256),
   });
   await fc.assert(
-    fc.asyncProperty(world, ({ ids, troubles, inFlightMax }) => repeatUntilDone(ids, troubles, inFlightMax)),
+    fc.property(world, ({ ids, troubles, inFlightMax }) => repeatUntilDone(ids, troubles, inFlightMax)),
     { numRuns: 500, examples: [[REFUSED_BEFORE_RESERVE_FAILS]] },
   );
 });

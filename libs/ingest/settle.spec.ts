@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Fault } from '@tidemark/kernel';
 import { ENDS, type RecordEnd, type RecordToSettle, type Settlement, settle, settleReserveFault } from './settle.ts';
 
@@ -125,8 +125,8 @@ const anyWindow = fc
   .array(fc.constantFrom(...PLAIN, ...PUBLISHED), { minLength: 1, maxLength: 256 })
   .map((records) => records.map((record, at) => ({ ...record, at })));
 
-test('ING-2: every claim is committed, released or left to lapse, in the order of the records', () => {
-  fc.assert(
+test('ING-2: every claim is committed, released or left to lapse, in the order of the records', async () => {
+  await fc.assert(
     fc.property(anyWindow, (records) => {
       const { commit, release } = settle(records, { leaseMs: LEASE_MS, earlierQueued: false });
       const lapse = records.filter((record) => record.claim !== null && maybeInQueue(record));
@@ -138,10 +138,10 @@ test('ING-2: every claim is committed, released or left to lapse, in the order o
   );
 });
 
-test('ING-2: what happens to a claim does not depend on the other records of the window', () => {
+test('ING-2: what happens to a claim does not depend on the other records of the window', async () => {
   const place = ({ commit, release }: Settlement<RecordToSettle & { at: number }>, at: number) =>
     commit.some((one) => one.at === at) ? 'commit' : release.some((one) => one.at === at) ? 'release' : 'lapse';
-  fc.assert(
+  await fc.assert(
     fc.property(anyWindow, fc.nat(), (records, any) => {
       const one = records[any % records.length]!;
       const context = { leaseMs: LEASE_MS, earlierQueued: false };

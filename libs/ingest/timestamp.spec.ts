@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { JsonNumber } from '@tidemark/wire';
 import { canonicalTime } from './timestamp.ts';
 
@@ -68,8 +68,8 @@ test.each([true, null, [], '2026'])('ING-9: %j is no time', (value) => {
   expect(canonicalTime(value, 'ms')).toBeNull();
 });
 
-test('ING-9: whatever a Date writes is canonical, and what is canonical stays', () => {
-  fc.assert(
+test('ING-9: whatever a Date writes is canonical, and what is canonical stays', async () => {
+  await fc.assert(
     fc.property(fc.date({ min: new Date(0), max: new Date(253402300799999), noInvalidDate: true }), (date) => {
       const text = date.toISOString();
       expect(canonicalTime(text, null)).toBe(text);

@@ -3,7 +3,7 @@ import { ManualTime } from '@tidemark/kernel/testing';
 import type { AppendOutcome, ConditionalOutcome } from '@tidemark/op-store';
 import { MemoryOpStore, anOp, readAll, someOps } from '@tidemark/op-store/testing';
 import type { Op } from '@tidemark/wire';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Deadlines, StreamWriter, type StreamWriterOptions } from './stream-writer.ts';
 
 /** A store whose appends wait until the test lets them go on. */
@@ -324,25 +324,21 @@ test('RLY-3, RLY-4, RLY-5: whatever is joined, seqs are dense, pushes keep their
   });
   const step = fc.oneof(push, fc.constant('release' as const));
   await fc.assert(
-    fc.asyncProperty(
-      fc.array(step, { maxLength: 30 }),
-      fc.option(fc.integer({ min: 1, max: 5 })),
-      async (steps, cut) => {
-        store = new GatedStore();
-        const writer = open({ transactionOps: cut ?? undefined });
-        const pushed: { stream: string; ops: Op[]; outcomes: Promise<readonly AppendOutcome[]> }[] = [];
-        for (const one of steps) {
-          if (one === 'release') await store.release();
-          else {
-            const ops = ids(...one.ops.map(String));
-            pushed.push({ stream: one.stream, ops, outcomes: writer.append(one.stream, ops, 1) });
-          }
+    fc.property(fc.array(step, { maxLength: 30 }), fc.option(fc.integer({ min: 1, max: 5 })), async (steps, cut) => {
+      store = new GatedStore();
+      const writer = open({ transactionOps: cut ?? undefined });
+      const pushed: { stream: string; ops: Op[]; outcomes: Promise<readonly AppendOutcome[]> }[] = [];
+      for (const one of steps) {
+        if (one === 'release') await store.release();
+        else {
+          const ops = ids(...one.ops.map(String));
+          pushed.push({ stream: one.stream, ops, outcomes: writer.append(one.stream, ops, 1) });
         }
-        for (let i = 0; i <= 4 * steps.length; i++) await store.release();
-        const model = new MemoryOpStore();
-        for (const { stream, ops, outcomes } of pushed) expect(await outcomes).toEqual(await model.append(stream, ops));
-      },
-    ),
+      }
+      for (let i = 0; i <= 4 * steps.length; i++) await store.release();
+      const model = new MemoryOpStore();
+      for (const { stream, ops, outcomes } of pushed) expect(await outcomes).toEqual(await model.append(stream, ops));
+    }),
   );
 });
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { strongest } from './changes.ts';
 import { add, change, remove, version } from './testing/conformance/harness.ts';
 import { NOTHING_FOLDED, type ViewChange, NO_REVISIONS } from './port.ts';
@@ -17,7 +17,7 @@ const changes: fc.Arbitrary<ViewChange> = fc
 describe('the strongest changes of a call', () => {
   it('FLD-1: have the same result as all of them, with one change per cell', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(changes, { maxLength: 12 }), async (all) => {
+      fc.property(fc.array(changes, { maxLength: 12 }), async (all) => {
         const few = strongest(all);
         expect(new Set(few.map(({ field, member }) => `${field} ${member}`)).size).toBe(few.length);
         expect(await documentAfter(few)).toEqual(await documentAfter(all));

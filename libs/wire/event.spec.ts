@@ -1,5 +1,5 @@
 import { JSON_DEPTH_MAX } from '@tidemark/kernel';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decodeEvent, encodeEvent } from './event.ts';
 import { JsonNumber, JsonObject, readJson } from './json-read.ts';
 import { idText } from './keys.ts';
@@ -27,7 +27,7 @@ describe('event envelope', () => {
     );
   });
 
-  test('RLY-2: any event comes back, its record text unit for unit', () => {
+  test('RLY-2: any event comes back, its record text unit for unit', async () => {
     const anyEvent = fc.record({
       table: anyText,
       receivedTimestamp: anyText,
@@ -35,7 +35,7 @@ describe('event envelope', () => {
       entity: fc.option(anyText),
       data: anyRecord,
     });
-    fc.assert(fc.property(anyEvent, (event) => expect(decodeEvent(encodeEvent(event))).toEqual(event)));
+    await fc.assert(fc.property(anyEvent, (event) => expect(decodeEvent(encodeEvent(event))).toEqual(event)));
   });
 
   test('ING-15: what the relay needs to compare records comes back', () => {

@@ -1,5 +1,5 @@
 import { JSON_DEPTH_MAX } from '@tidemark/kernel';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { anyBlanks, anyJson, anyText, bytesOf, refusal, spaced } from './testing/values.ts';
 import {
   decodeUtf8,
@@ -16,8 +16,8 @@ import { compactJson, quoteJson, writeJson } from './json-write.ts';
 const read = (text: string) => refusal(() => readJson(text));
 
 describe('readJson', () => {
-  test('RLY-2: any document is preserved, with any white space between its tokens', () => {
-    fc.assert(
+  test('RLY-2: any document is preserved, with any white space between its tokens', async () => {
+    await fc.assert(
       fc.property(anyJson, anyBlanks, (value, blanks) => {
         expect(readJson(spaced(value, blanks))).toEqual(value);
         expect(writeJson(readJson(writeJson(value)))).toBe(writeJson(value));
@@ -25,8 +25,8 @@ describe('readJson', () => {
     );
   });
 
-  test('RLY-2: it accepts exactly what JSON.parse accepts of damaged documents without surrogates', () => {
-    fc.assert(
+  test('RLY-2: it accepts exactly what JSON.parse accepts of damaged documents without surrogates', async () => {
+    await fc.assert(
       fc.property(
         anyJson,
         fc.nat(),
@@ -143,8 +143,8 @@ describe('jsonEnd', () => {
     expect(refusal(() => jsonEnd('{"a":1'))).toBe('malformed: invalid json: unexpected end at offset 6');
   });
 
-  test('ING-11: it refuses what readJson refuses, with the same words', () => {
-    fc.assert(
+  test('ING-11: it refuses what readJson refuses, with the same words', async () => {
+    await fc.assert(
       fc.property(anyJson, fc.nat(), (value, at) => {
         const text = writeJson(value);
         const cut = `[${text.slice(0, at % text.length)}`;
@@ -175,8 +175,8 @@ describe('writeJson', () => {
     );
   });
 
-  test('RLY-2: any text, also with lone surrogates, is quoted as JSON.stringify quotes it', () => {
-    fc.assert(
+  test('RLY-2: any text, also with lone surrogates, is quoted as JSON.stringify quotes it', async () => {
+    await fc.assert(
       fc.property(fc.oneof(anyText, fc.string({ unit: fc.constantFrom('\ud800', '\udc00', 'a', '"') })), (text) => {
         expect(quoteJson(text)).toBe(JSON.stringify(text));
         expect(quoteJson(text.repeat(50))).toBe(JSON.stringify(text.repeat(50)));
@@ -223,8 +223,8 @@ test('__proto__ is a member like any other', () => {
   expect(cut('{"a":{}}', 'constructor')).toBeNull();
 });
 
-test('each member of any object is found by its path', () => {
-  fc.assert(
+test('each member of any object is found by its path', async () => {
+  await fc.assert(
     fc.property(fc.dictionary(fc.string({ unit: 'grapheme' }), fc.jsonValue()), (object) => {
       const text = JSON.stringify(object);
       for (const name of Object.keys(object))
@@ -253,8 +253,8 @@ test('OPS-4: millions of small elements take no more than their places until the
   expect(count).toBe(2_000_001);
 });
 
-test('ING-1: the pieces of any array read as its elements', () => {
-  fc.assert(
+test('ING-1: the pieces of any array read as its elements', async () => {
+  await fc.assert(
     fc.property(fc.array(anyJson, { maxLength: 6 }), anyBlanks, (values, blanks) => {
       expect(elements(spaced(values, blanks)).map((piece) => readJson(piece))).toEqual(values);
     }),
@@ -297,8 +297,8 @@ test('ING-11: an element may be nested as deep as a document of its own', () => 
   expect(split('['.repeat(10_000_000))).toMatch('nested deeper than');
 });
 
-test('RLY-2: compacting drops the blanks between tokens and changes nothing else', () => {
-  fc.assert(
+test('RLY-2: compacting drops the blanks between tokens and changes nothing else', async () => {
+  await fc.assert(
     fc.property(anyJson, anyBlanks, (value, blanks) => {
       expect(compactJson(spaced(value, blanks))).toBe(writeJson(value));
     }),

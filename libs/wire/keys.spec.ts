@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { anyText, refusal } from './testing/values.ts';
 import {
   claimSeq,
@@ -26,8 +26,8 @@ describe('tokens', () => {
     expect(escapeToken('')).toBe('');
   });
 
-  test('SEC-2: any text can be restored from its token, which is plain ASCII', () => {
-    fc.assert(
+  test('SEC-2: any text can be restored from its token, which is plain ASCII', async () => {
+    await fc.assert(
       fc.property(anyText, (text) => {
         expect(escapeToken(text)).toMatch(/^[A-Za-z0-9_%-]*$/);
         expect(unescapeToken(escapeToken(text))).toBe(text);
@@ -77,13 +77,13 @@ describe('dedupe keys', () => {
     expect(idempotencyKey('acme', 't', id)).toBe(short);
   });
 
-  test('DDP-1: different tenant, table and id give different keys', () => {
+  test('DDP-1: different tenant, table and id give different keys', async () => {
     const part = fc.oneof(
       anyText,
       fc.string({ unit: fc.constantFrom('/', '#', '%', '2', 'F', '.', 'a'), maxLength: 4 }),
     );
     const triple = fc.tuple(part, part, part);
-    fc.assert(
+    await fc.assert(
       fc.property(triple, triple, (a, b) => {
         const same = a.every((text, i) => text === b[i]);
         expect(storedKey(...a) === storedKey(...b)).toBe(same);
@@ -122,9 +122,9 @@ test('DDP-1: the op id of the event in docs/concepts.md and in what npm start pr
 });
 
 describe('stream names', () => {
-  test('SEC-2: any tenant and table come back from the stream', () => {
+  test('SEC-2: any tenant and table come back from the stream', async () => {
     expect(streamName('acme', 'db.t')).toBe('acme.db%2Et');
-    fc.assert(
+    await fc.assert(
       fc.property(anyText, anyText, (tenant, table) => {
         expect(parseStreamName(streamName(tenant, table))).toEqual({ tenant, table });
       }),
@@ -152,8 +152,8 @@ describe('claimSeq', () => {
     expect(claimSeq(opId)).toBe(seq);
   });
 
-  test('RLY-5: a claim is always below the counter at 0 and fits into 64 bits', () => {
-    fc.assert(
+  test('RLY-5: a claim is always below the counter at 0 and fits into 64 bits', async () => {
+    await fc.assert(
       fc.property(anyText, (opId) => {
         const seq = claimSeq(opId);
         expect(seq < 0n && seq >= -(2n ** 63n)).toBe(true);
@@ -201,11 +201,11 @@ describe('fnv1a', () => {
     expect(fnv1a32(new TextEncoder().encode(text))).toBe(hash);
   });
 
-  test('RLY-15: 64 bits equal the definition in exact arithmetic', () => {
+  test('RLY-15: 64 bits equal the definition in exact arithmetic', async () => {
     expect(fnv1a64('')).toBe(0xcbf29ce484222325n);
     expect(fnv1a64('a')).toBe(0xaf63dc4c8601ec8cn);
     expect(fnv1a64('foobar')).toBe(0x85944171f73967e8n);
-    fc.assert(fc.property(fc.uint8Array(), (bytes) => expect(fnv1a64(bytes)).toBe(exactFnv1a64(bytes))));
+    await fc.assert(fc.property(fc.uint8Array(), (bytes) => expect(fnv1a64(bytes)).toBe(exactFnv1a64(bytes))));
   });
 });
 

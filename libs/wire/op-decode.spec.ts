@@ -1,5 +1,5 @@
 import { OP_EXTRA_MEMBERS_MAX, PUSH_EXTRA_MEMBERS_MAX, PUSH_OPS_MAX } from '@tidemark/kernel';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { anyInt64, anyJson, anyKey, anyOp, bytesOf, refusal } from './testing/values.ts';
 import { decodeUtf8, readJson } from './json-read.ts';
 import { writeJson } from './json-write.ts';
@@ -52,14 +52,14 @@ describe('decodePush', () => {
     });
   });
 
-  test('RLY-2: any ops survive encoding and decoding', () => {
-    fc.assert(fc.property(fc.array(anyOp), (ops) => expect(decodeText(encodePush(ops))).toEqual(ops)));
+  test('RLY-2: any ops survive encoding and decoding', async () => {
+    await fc.assert(fc.property(fc.array(anyOp), (ops) => expect(decodeText(encodePush(ops))).toEqual(ops)));
   });
 
-  test('RLY-2: members may come in any order, with blanks, and with keys written as escapes', () => {
+  test('RLY-2: members may come in any order, with blanks, and with keys written as escapes', async () => {
     const members = Object.entries({ ...MEMBERS, domain: '"fact"', sig: '{"x":[1.0, "a b"]}' });
     const expected = decodeOne({ domain: '"fact"', sig: '{"x":[1.0,"a b"]}' });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.shuffledSubarray(members, { minLength: members.length }), (shuffled) => {
         const text = shuffled.map(([name, token]) => `\t"${escapeFirst(name)}" :\n${token} `).join();
         expect(decodeText(` { "ops" : [ {${text}} ] } `)).toEqual([{ ...expected, extra: expect.any(String) }]);
@@ -208,10 +208,10 @@ describe('decodePush', () => {
     }
   });
 
-  test('RLY-2: a damaged body is malformed exactly when it is no JSON, and else read or invalid', () => {
+  test('RLY-2: a damaged body is malformed exactly when it is no JSON, and else read or invalid', async () => {
     const body = bytesOf(pushText(opText({ value: '"é\\n"', sig: '[1.5e3,null,{"a":"\\ud83d\\ude00"}]' }), opText()));
     const anyDamage = fc.tuple(fc.nat(body.length - 1), fc.uint8Array({ maxLength: 3 }), fc.nat(3));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyDamage, { minLength: 1, maxLength: 2 }), (damages) => {
         let damaged = Buffer.from(body);
         for (const [at, put, cut] of damages) {
@@ -234,8 +234,8 @@ describe('decodePush', () => {
 });
 
 describe('encodeOp', () => {
-  test('RLY-1: any unknown fields are served after the fields, and the whole is read again as the same op', () => {
-    fc.assert(
+  test('RLY-1: any unknown fields are served after the fields, and the whole is read again as the same op', async () => {
+    await fc.assert(
       fc.property(anyOp, anyKey, anyJson, (op, key, value) => {
         if (OP_FIELDS.some(({ name }) => name === key)) return;
         const extra = `{${JSON.stringify(key)}:${writeJson(value)}}`;
@@ -249,16 +249,16 @@ function escapeFirst(name: string): string {
   return `\\u00${name.charCodeAt(0).toString(16)}${name.slice(1)}`;
 }
 
-test('RLY-2: any page survives encoding and decoding', () => {
-  fc.assert(
+test('RLY-2: any page survives encoding and decoding', async () => {
+  await fc.assert(
     fc.property(fc.array(anyOp), anyInt64, (ops, next) =>
       expect(decodePage(encodePage(ops, next))).toEqual({ ops, next }),
     ),
   );
 });
 
-test('a page may hold more ops than a push, and members that are not known', () => {
-  const [op] = fc.sample(anyOp, 1);
+test('a page may hold more ops than a push, and members that are not known', async () => {
+  const [op] = await fc.sample(anyOp, { numRuns: 1 });
   const text = encodePage(
     Array.from({ length: 1001 }, () => op as never),
     7n,

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { anyOp, refusal } from './testing/values.ts';
 import { encodeOp, encodePage, encodePush, opTextBytes, Utf8Bytes } from './op-encode.ts';
 import { I64_MAX, type Op } from './op.ts';
@@ -71,8 +71,8 @@ test('RLY-1: a stored extra that would shadow a field of the op is corrupt', () 
   );
 });
 
-test('RLY-1: the size estimate is the text size but for escapes and the numbers own length', () => {
-  fc.assert(
+test('RLY-1: the size estimate is the text size but for escapes and the numbers own length', async () => {
+  await fc.assert(
     fc.property(anyOp, (op) => {
       const texts = [
         op.opId,
@@ -98,8 +98,8 @@ function escapeBytes(text: string): number {
 
 const wellFormed = fc.string({ unit: 'binary', maxLength: 40 }).map((text) => text.toWellFormed());
 
-test('texts added one by one have the bytes of the whole text, with any expected size', () => {
-  fc.assert(
+test('texts added one by one have the bytes of the whole text, with any expected size', async () => {
+  await fc.assert(
     fc.property(fc.array(wellFormed), fc.nat(20), (texts, size) => {
       const bytes = new Utf8Bytes(size);
       for (const text of texts) bytes.add(text);

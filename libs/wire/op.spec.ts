@@ -1,9 +1,9 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { I64_MAX, I64_MIN, parseInt64 } from './op.ts';
 import { anyInt64 } from './testing/values.ts';
 
-test('RLY-2: every signed 64-bit integer is read exactly', () => {
-  fc.assert(fc.property(anyInt64, (value) => parseInt64(String(value)) === value));
+test('RLY-2: every signed 64-bit integer is read exactly', async () => {
+  await fc.assert(fc.property(anyInt64, (value) => parseInt64(String(value)) === value));
   expect(parseInt64('9007199254740993')).toBe(9007199254740993n);
   expect(parseInt64('-9223372036854775808')).toBe(I64_MIN);
   expect(parseInt64('9223372036854775807')).toBe(I64_MAX);

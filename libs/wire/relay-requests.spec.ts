@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { announcementProblem, decodeAnnouncement, decodeRegister, parseCursor, parseLimit } from './relay-requests.ts';
 import { anyText, bytesOf, refusal } from './testing/values.ts';
 import { I64_MAX, I64_MIN } from './op.ts';
@@ -7,8 +7,8 @@ import { quoteJson } from './json-write.ts';
 describe('decodeRegister', () => {
   const refuse = (text: string) => refusal(() => decodeRegister(bytesOf(text)));
 
-  test('RLY-15: prefix and uuid are opaque: any text is read as it is', () => {
-    fc.assert(
+  test('RLY-15: prefix and uuid are opaque: any text is read as it is', async () => {
+    await fc.assert(
       fc.property(anyText, anyText, (prefix, replicaUuid) => {
         const text = `{"x":{"prefix":1},"replica_uuid":${quoteJson(replicaUuid)},"prefix":${quoteJson(prefix)}}`;
         expect(decodeRegister(bytesOf(text))).toEqual({ prefix, replicaUuid });

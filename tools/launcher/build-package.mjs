@@ -43,7 +43,7 @@ export async function buildPackage() {
     cwd: root,
     input: Object.fromEntries(apps.map((app) => [app, input(`apps/${app}`).input])),
     external: [],
-    transform: { target: 'node24', define: { PACKAGE_CHUNKS: 'import.meta.dirname' } },
+    transform: { target: 'node26', define: { PACKAGE_CHUNKS: 'import.meta.dirname' } },
     plugins: [threads, pageAssets, natives, inventory, ...apps.map((app) => nodeCheck(app, `${app}/main.js`))],
     // Nest and TypeORM name many optional packages that we do not use.
     onLog: (level, log, print) => (log.id?.includes('node_modules') ? undefined : print(level, log)),

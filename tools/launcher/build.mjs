@@ -42,7 +42,7 @@ const manifest = {
   license: rootPackage.license,
   type: 'module',
   main: 'main.js',
-  engines: { node: '>=24.9' },
+  engines: { node: '>=26.10' },
   dependencies,
   allowScripts: rootPackage.allowScripts,
 };

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import path from 'node:path';
 import { onDemandFolder } from './install.mjs';
-import { GC_FLAGS, toolEnvironment } from './node24.mjs';
+import { GC_FLAGS, toolEnvironment } from './run-script.mjs';
 import { NX, root } from './paths.mjs';
 import { Problem, duration, say } from './terminal.mjs';
 

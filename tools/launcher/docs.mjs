@@ -2,15 +2,14 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import module from 'node:module';
 import path from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { underNode24 } from './node24.mjs';
+import { runScript } from './run-script.mjs';
 import { root } from './paths.mjs';
 import { complain, say } from './terminal.mjs';
 
 const USAGE = `npm run docs               generate the reference pages, the tables of figures and the chart's list of settings
 npm run docs -- --check    change nothing, and fail if one of them is stale`;
 
-await underNode24(fileURLToPath(import.meta.url), async (args) => {
+await runScript(async (args) => {
   if (args.some((arg) => arg !== '--check')) {
     say(USAGE);
     return args[0] === '--help' ? 0 : 1;

@@ -1,11 +1,10 @@
 // npm run kustomize: makes docker/kubernetes/kustomize from the chart.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { underNode24 } from './node24.mjs';
+import { runScript } from './run-script.mjs';
 import { Problem, say } from './terminal.mjs';
 
-await underNode24(fileURLToPath(import.meta.url), async (args) => {
+await runScript(async (args) => {
   if (args.length > 0) {
     say(
       'npm run kustomize     make docker/kubernetes/kustomize from the chart; needs helm, or micromamba to install it',

@@ -5,8 +5,6 @@ import { fileURLToPath } from 'node:url';
 export const root = path.resolve(fileURLToPath(import.meta.url), '../../..');
 /** False in an installed package, which has the built apps and not their sources. */
 export const isCheckout = existsSync(path.join(root, 'apps'));
-/** The oldest Node that the apps run on. */
-export const NODE_MIN = [24, 9];
 /** Run it with Node: on Windows the files in node_modules/.bin are shell scripts. */
 export const NX = path.join(root, 'node_modules/nx/dist/bin/nx.js');
 /** Where the build of a project (its folder, such as apps/relay) goes. */
@@ -18,7 +16,7 @@ export const outDir = (project) => path.join(root, 'dist', project);
  */
 export const NODE_FLAGS = JSON.parse(readFileSync(new URL('node-flags.json', import.meta.url), 'utf8'));
 
-/** Files under apps, libs and tools with this ending. Not by `globSync`, which Node 20 lacks: it starts this file. */
+/** Files under apps, libs and tools with this ending. Not by `globSync`, whose import would hide `requireNode`. */
 export function sourceFiles(ending) {
   return ['apps', 'libs', 'tools'].flatMap((folder) =>
     readdirSync(path.join(root, folder), { recursive: true })

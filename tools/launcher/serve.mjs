@@ -4,15 +4,12 @@ import { spawn } from 'node:child_process';
 import path from 'node:path';
 import { watch } from 'rolldown';
 import { input, output } from './bundle.mjs';
-import { nodeForApps } from './node24.mjs';
+import { requireNode } from './node-version.mjs';
 import { NODE_FLAGS, outDir } from './paths.mjs';
 
+requireNode();
 const [project, ...nodeArgs] = process.argv.slice(2);
 const entry = path.join(outDir(project), 'main.js');
-const node = await nodeForApps().catch((error) => {
-  console.error('[serve]', error.message);
-  process.exit(1);
-});
 let app;
 let stopping = false;
 let turn = Promise.resolve();
@@ -37,7 +34,9 @@ async function restartApp(buildMs) {
   await stopApp();
   if (stopping) return;
   console.log(`[serve] built in ${buildMs} ms, starting ${project}`);
-  const started = spawn(node, [...NODE_FLAGS, ...nodeArgs, entry], { stdio: ['inherit', 'inherit', 'inherit', 'ipc'] });
+  const started = spawn(process.execPath, [...NODE_FLAGS, ...nodeArgs, entry], {
+    stdio: ['inherit', 'inherit', 'inherit', 'ipc'],
+  });
   started.once('exit', (code) => {
     if (app === started) console.error(`[serve] ${project} ended (exit code ${code}); waiting for a change`);
   });

@@ -1,6 +1,6 @@
-// Calls a command of tools/release, which needs Node 24.
+// Calls a command of tools/release.
 import { stopSignal } from './hands.mjs';
-import { toolEnvironment } from './node24.mjs';
+import { toolEnvironment } from './run-script.mjs';
 import { root } from './paths.mjs';
 import { Problem, say } from './terminal.mjs';
 

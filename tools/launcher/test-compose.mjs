@@ -1,7 +1,6 @@
 // npm run test:compose: runs the three images with real databases and brokers, and kills replicas under load.
-import { fileURLToPath } from 'node:url';
 import { hands, parse } from './hands.mjs';
-import { underNode24 } from './node24.mjs';
+import { runScript } from './run-script.mjs';
 import { Problem, say } from './terminal.mjs';
 
 const OPTIONS = {
@@ -14,7 +13,7 @@ const OPTIONS = {
   help: { type: 'boolean' },
 };
 
-await underNode24(fileURLToPath(import.meta.url), async (args) => {
+await runScript(async (args) => {
   const { readArguments, runComposeTest, usage } = await import('../compose-test/src/index.ts');
   const parsed = readArguments(parse(args, OPTIONS));
   if (typeof parsed === 'string') throw new Problem(parsed);

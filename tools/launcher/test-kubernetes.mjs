@@ -1,9 +1,8 @@
 // npm run test:kubernetes: installs the chart into a cluster, and lets it suffer under load.
 import { mkdir, writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { hands, parse } from './hands.mjs';
-import { underNode24 } from './node24.mjs';
+import { runScript } from './run-script.mjs';
 import { root } from './paths.mjs';
 import { Problem, say } from './terminal.mjs';
 
@@ -35,7 +34,7 @@ async function bundleClient() {
   return file;
 }
 
-await underNode24(fileURLToPath(import.meta.url), async (args) => {
+await runScript(async (args) => {
   const { readArguments, runKubernetesTest, usage } = await import('../kubernetes-test/src/index.ts');
   const parsed = readArguments(parse(args, OPTIONS));
   if (typeof parsed === 'string') throw new Problem(parsed);

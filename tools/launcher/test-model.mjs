@@ -1,12 +1,11 @@
 // npm run test:model [-- --seed N]: runs the model-based test of the whole product.
 import { spawn } from 'node:child_process';
 import path from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { isolated } from './isolated.mjs';
-import { underNode24 } from './node24.mjs';
+import { runScript } from './run-script.mjs';
 import { root } from './paths.mjs';
 
-await underNode24(fileURLToPath(import.meta.url), (args) => {
+await runScript((args) => {
   const main = path.join(root, 'tools/e2e/src/model/main.ts');
   const env = { ...isolated(process.env), NODE_COMPILE_CACHE: path.join(root, 'node_modules/.cache/tidemark') };
   const child = spawn(process.execPath, [main, ...args], { cwd: root, env, stdio: 'inherit' });

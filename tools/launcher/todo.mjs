@@ -1,9 +1,8 @@
 // npm run todo: the small web application in docs/examples/todo, beside the services of npm start.
 import { execFileSync } from 'node:child_process';
 import path from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { installOnDemand } from './install.mjs';
-import { toolEnvironment, underNode24 } from './node24.mjs';
+import { toolEnvironment, runScript } from './run-script.mjs';
 import { NX, outDir, root } from './paths.mjs';
 import { Problem, complain, say } from './terminal.mjs';
 
@@ -33,7 +32,7 @@ async function checkServices() {
 const help = process.argv.includes('--help');
 if (!help) await checkServices();
 
-await underNode24(fileURLToPath(import.meta.url), async (args) => {
+await runScript(async (args) => {
   if (help) {
     say(USAGE);
     return 0;

@@ -2,12 +2,11 @@
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { underNode24 } from './node24.mjs';
+import { runScript } from './run-script.mjs';
 import { root } from './paths.mjs';
 import { say } from './terminal.mjs';
 
-await underNode24(fileURLToPath(import.meta.url), async (args) => {
+await runScript(async (args) => {
   if (args.length > 0) {
     say('npm run version     writes the version of package.json into the chart, the images, the APIs and the manual');
     return args[0] === '--help' ? 0 : 1;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Delivery } from '../port.ts';
 import { Deliveries, runsOf } from './consume.ts';
 import { ACK_WAIT_MS, SpecQueue, TENANT, drain, publish, publishAll, textsOf } from '../testing/embedded/queue.ts';
@@ -122,8 +122,8 @@ test('ING-9: a budget below zero or beyond 64 bits is refused, and one of 0 make
   expect(await broker.deadLetters(TENANT, 1n << 80n, 1)).toEqual([]);
 });
 
-test('BRK-5: runs contain the same numbers in order, and are as few as possible', () => {
-  fc.assert(
+test('BRK-5: runs contain the same numbers in order, and are as few as possible', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.bigInt({ min: 0n, max: 60n })), (numbers) => {
       const runs = runsOf(numbers);
       const held = runs.flatMap(({ from, to }) =>

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { planLeases, type SeenLease, LeaseWatch } from './lease-plan.ts';
 import { freshRow } from './lease-table.ts';
 
@@ -37,9 +37,9 @@ test('FLD-5: a lease that was stolen just now is not stolen again: at most two w
   expect(planLeases('me', leases.slice(0, 2)).steal).toBeNull();
 });
 
-test('FLD-5: whatever the shares were, turns lead to shares that differ by one at most, and then nothing moves', () => {
+test('FLD-5: whatever the shares were, turns lead to shares that differ by one at most, and then nothing moves', async () => {
   const owners = fc.array(fc.constantFrom('w0', 'w1', 'w2', 'dead', null), { maxLength: 40 });
-  fc.assert(
+  await fc.assert(
     fc.property(owners, (first) => {
       const workers = ['w0', 'w1', 'w2'];
       const held: (string | null)[] = [...first];

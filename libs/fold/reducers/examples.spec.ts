@@ -120,7 +120,7 @@ describe('docs/examples/events.json', () => {
       value: fc.oneof(fc.json(), fc.string(), fc.constantFrom(null, '{} {}', '\ufeff1', ' 1 ', '"\\ud800"')),
       lamport: fc.constantFrom(-1n, 2n ** 62n, 2n ** 62n + 1n),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(event, (fields) => {
         const op = { seq: 3n, op: anOp(fields) };
         const [answer, expected] = [declared.reduce(op), builtIn.reduce(op)];

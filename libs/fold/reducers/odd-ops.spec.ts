@@ -160,7 +160,7 @@ describe('ops that a well-behaved log does not hold', () => {
     expect(taskReducers.reduce(op(1n, edge))).toEqual({ kind: 'not_folded' });
   });
 
-  it('FLD-6: whatever an op holds, stores and readers can handle its cells', () => {
+  it('FLD-6: whatever an op holds, stores and readers can handle its cells', async () => {
     const text = fc.oneof(
       fc.string({ unit: 'binary' }),
       fc
@@ -172,7 +172,7 @@ describe('ops that a well-behaved log does not hold', () => {
     const anyText = { targetId: text, field: text, opId: text, author: text, wallClock: text };
     const odd = fc.record({ ...anyText, value: fc.option(text), lamport: int64, site: int64 }, { requiredKeys: [] });
     const checked = checkedReducers({ reducers: exampleReducers }, 'tasks.json').reducers;
-    fc.assert(
+    await fc.assert(
       fc.property(anyTaskOp, odd, int64, (meant, fields, seq) => {
         const given = { seq, op: { ...meant, ...fields } };
         expect(new Reducers(checked).reduce(given)).toEqual(taskReducers.reduce(given));

@@ -58,18 +58,18 @@ describe('an event op', () => {
     expect(reduceEvent({ value })).toEqual({ kind: 'refused', reason: expect.stringMatching(/./) });
   });
 
-  it('FLD-8: what is folded is JSON, whatever the value', () => {
+  it('FLD-8: what is folded is JSON, whatever the value', async () => {
     const text = fc.oneof(
       fc.json(),
       fc.string({ unit: 'binary' }),
       fc.string({ unit: fc.constantFrom(...'{}[]":,0 \n\\u') }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(text, (value) => {
         if (reduceEvent({ value }).kind === 'folded') expect(() => JSON.parse(value)).not.toThrow();
       }),
     );
-    fc.assert(fc.property(fc.json(), (value) => expect(reduceEvent({ value }).kind).toBe('folded')));
+    await fc.assert(fc.property(fc.json(), (value) => expect(reduceEvent({ value }).kind).toBe('folded')));
   });
 
   it.each([

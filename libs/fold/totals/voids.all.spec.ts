@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { TotalRule, VoidRule } from '@tidemark/tables';
 import { MemoryViews } from '@tidemark/views/testing';
 import { wrongDocuments } from '../operator/verify-view.ts';
@@ -72,7 +72,7 @@ describe('random events and filters', () => {
 
   test('TOT-5: queries equal those of a table that never had the voided events, and an undo restores them', () =>
     fc.assert(
-      fc.asyncProperty(
+      fc.property(
         events,
         entries,
         fc.subarray(TOTALS, { minLength: 1 }),

@@ -54,8 +54,8 @@ function model(walk: readonly SeqRange[]): Pick<WatermarkState, 'foldedThrough' 
 }
 
 describe('cover', () => {
-  it('FLD-1: keeps the prefix and the ranges of the set of all covered seqs, in any order and with repeats', () => {
-    fc.assert(
+  it('FLD-1: keeps the prefix and the ranges of the set of all covered seqs, in any order and with repeats', async () => {
+    await fc.assert(
       fc.property(steps, (walk) => {
         const { foldedThrough, ahead } = fold(walk);
         expect({ foldedThrough, ahead }).toEqual(model(walk));
@@ -63,11 +63,11 @@ describe('cover', () => {
     );
   });
 
-  it('FLD-1: does not depend on the order of arrival', () => {
+  it('FLD-1: does not depend on the order of arrival', async () => {
     const shuffled = steps.chain((walk) =>
       fc.tuple(fc.constant(walk), fc.shuffledSubarray(walk, { minLength: walk.length })),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(shuffled, ([walk, other]) => {
         const [a, b] = [fold(walk), fold(other)];
         expect([b.foldedThrough, b.ahead]).toEqual([a.foldedThrough, a.ahead]);
@@ -75,16 +75,16 @@ describe('cover', () => {
     );
   });
 
-  it('FLD-5: never moves the prefix back', () => {
-    fc.assert(
+  it('FLD-5: never moves the prefix back', async () => {
+    await fc.assert(
       fc.property(state, step, (before, range) => {
         expect(covered(before, range).foldedThrough >= before.foldedThrough).toBe(true);
       }),
     );
   });
 
-  it('FLD-2: has a hole for every unfolded seq below the last folded one', () => {
-    fc.assert(
+  it('FLD-2: has a hole for every unfolded seq below the last folded one', async () => {
+    await fc.assert(
       fc.property(state, (known) => {
         const top = known.ahead.at(-1)?.to ?? known.foldedThrough;
         for (let seq = 1n; seq <= top; seq++) {
@@ -96,8 +96,8 @@ describe('cover', () => {
     );
   });
 
-  it('FLD-2: a hole keeps the time when it was first seen while it shrinks and splits', () => {
-    fc.assert(
+  it('FLD-2: a hole keeps the time when it was first seen while it shrinks and splits', async () => {
+    await fc.assert(
       fc.property(state, step, (before, range) => {
         for (const hole of covered(before, range, range.nowMs).holes) {
           const parent = before.holes.find(({ from, to }) => from <= hole.from && hole.to <= to);
@@ -180,8 +180,8 @@ describe('the bound on ranges', () => {
     expect(covered(full, { from: 9n, to: 9n }, 0, 4).ahead).toHaveLength(4);
   });
 
-  it('no covered seq is ever dropped', () => {
-    fc.assert(
+  it('no covered seq is ever dropped', async () => {
+    await fc.assert(
       fc.property(steps, (walk) => {
         let known = emptyWatermark();
         const taken: SeqRange[] = [];
@@ -199,18 +199,18 @@ describe('the bound on ranges', () => {
 });
 
 describe('union', () => {
-  it('FLD-5: is commutative', () => {
-    fc.assert(fc.property(state, state, (a, b) => expect(union(a, b)).toEqual(union(b, a))));
+  it('FLD-5: is commutative', async () => {
+    await fc.assert(fc.property(state, state, (a, b) => expect(union(a, b)).toEqual(union(b, a))));
   });
 
-  it('FLD-5: is associative', () => {
-    fc.assert(
+  it('FLD-5: is associative', async () => {
+    await fc.assert(
       fc.property(state, state, state, (a, b, c) => expect(union(a, union(b, c))).toEqual(union(union(a, b), c))),
     );
   });
 
-  it('FLD-5: is idempotent, and the empty state adds nothing', () => {
-    fc.assert(
+  it('FLD-5: is idempotent, and the empty state adds nothing', async () => {
+    await fc.assert(
       fc.property(state, (a) => {
         expect(union(a, a)).toEqual(a);
         expect(union(a, emptyWatermark())).toEqual(a);
@@ -218,8 +218,8 @@ describe('union', () => {
     );
   });
 
-  it('FLD-5: knows what both sides know, as if one worker had folded it all', () => {
-    fc.assert(
+  it('FLD-5: knows what both sides know, as if one worker had folded it all', async () => {
+    await fc.assert(
       fc.property(steps, steps, (one, two) => {
         expect(union(fold(one), fold(two))).toMatchObject(model([...one, ...two]));
       }),
@@ -296,8 +296,8 @@ function later(a: string | number | undefined, b: string | number | undefined): 
 }
 
 describe('a watermark that knows skipped seqs, floors and holes at the end', () => {
-  it('FLD-2: has for each seq the latest state that was recorded', () => {
-    fc.assert(
+  it('FLD-2: has for each seq the latest state that was recorded', async () => {
+    await fc.assert(
       fc.property(changes, (walk) => {
         const states = new Map<bigint, string | number>();
         let [known, floor] = [emptyWatermark(), 0];
@@ -319,8 +319,8 @@ describe('a watermark that knows skipped seqs, floors and holes at the end', () 
     );
   });
 
-  it('FLD-2: has sorted holes that do not overlap, and that touch only if they were first seen at different times', () => {
-    fc.assert(
+  it('FLD-2: has sorted holes that do not overlap, and that touch only if they were first seen at different times', async () => {
+    await fc.assert(
       fc.property(anyState, anyState, (a, b) => {
         for (const { holes } of [a, union(a, b)]) {
           for (const [i, hole] of holes.entries()) {
@@ -335,8 +335,8 @@ describe('a watermark that knows skipped seqs, floors and holes at the end', () 
     );
   });
 
-  it('FLD-2: skipped seqs count as covered, and a later cover makes them folded', () => {
-    fc.assert(
+  it('FLD-2: skipped seqs count as covered, and a later cover makes them folded', async () => {
+    await fc.assert(
       fc.property(anyState, change, (before, one) => {
         for (const range of before.skipped) expect(isCovered(before, range)).toBe(true);
         if (one.kind !== 'cover') return;
@@ -346,8 +346,8 @@ describe('a watermark that knows skipped seqs, floors and holes at the end', () 
     );
   });
 
-  it('FLD-5: never moves its prefix back, whatever is recorded', () => {
-    fc.assert(
+  it('FLD-5: never moves its prefix back, whatever is recorded', async () => {
+    await fc.assert(
       fc.property(anyState, change, anyState, (before, one, other) => {
         expect(taken(before, one).foldedThrough >= before.foldedThrough).toBe(true);
         expect(union(before, other).foldedThrough >= before.foldedThrough).toBe(true);
@@ -357,8 +357,8 @@ describe('a watermark that knows skipped seqs, floors and holes at the end', () 
 });
 
 describe('union of states with holes at the end, skips and floors', () => {
-  it('FLD-5: takes the later state of each seq', () => {
-    fc.assert(
+  it('FLD-5: takes the later state of each seq', async () => {
+    await fc.assert(
       fc.property(anyState, anyState, (a, b) => {
         const [ofA, ofB, of] = [meaning(a), meaning(b), meaning(union(a, b))];
         for (let seq = 1n; seq <= BigInt(TOP); seq++) expect(of.get(seq)).toBe(later(ofA.get(seq), ofB.get(seq)));
@@ -367,8 +367,8 @@ describe('union of states with holes at the end, skips and floors', () => {
     );
   });
 
-  it('FLD-5: is commutative, associative and idempotent, and the empty state adds nothing', () => {
-    fc.assert(
+  it('FLD-5: is commutative, associative and idempotent, and the empty state adds nothing', async () => {
+    await fc.assert(
       fc.property(anyState, anyState, anyState, (a, b, c) => {
         expect(union(a, b)).toEqual(union(b, a));
         expect(union(a, union(b, c))).toEqual(union(union(a, b), c));
@@ -378,8 +378,8 @@ describe('union of states with holes at the end, skips and floors', () => {
     );
   });
 
-  it('FLD-5: knows both sides and nothing more', () => {
-    fc.assert(
+  it('FLD-5: knows both sides and nothing more', async () => {
+    await fc.assert(
       fc.property(anyState, anyState, (a, b) => {
         const both = union(a, b);
         expect([knows(both, a), knows(both, b), knowsSeqs(both, a), knowsSeqs(both, b)]).toEqual([
@@ -393,8 +393,8 @@ describe('union of states with holes at the end, skips and floors', () => {
     );
   });
 
-  it('FLD-7: knows the seqs of another state if it covers each of them', () => {
-    fc.assert(
+  it('FLD-7: knows the seqs of another state if it covers each of them', async () => {
+    await fc.assert(
       fc.property(anyState, anyState, (a, b) => {
         const seqs = Array.from({ length: TOP }, (_, i) => ({ from: BigInt(i + 1), to: BigInt(i + 1) }));
         expect(knowsSeqs(a, b)).toBe(seqs.every((seq) => isCovered(a, seq) || !isCovered(b, seq)));
@@ -403,8 +403,8 @@ describe('union of states with holes at the end, skips and floors', () => {
   });
 });
 
-test('FLD-1: of a page above the prefix, the ops that are still to be folded are those whose seqs are not covered', () => {
-  fc.assert(
+test('FLD-1: of a page above the prefix, the ops that are still to be folded are those whose seqs are not covered', async () => {
+  await fc.assert(
     fc.property(anyState, fc.uniqueArray(fc.integer({ min: 1, max: TOP })), (known, seqs) => {
       const ops = seqs
         .sort((a, b) => a - b)

@@ -2,10 +2,10 @@ import { hash } from 'node:crypto';
 import { gunzipSync } from 'node:zlib';
 import { CHAIN_START } from '@tidemark/op-store';
 import { anOp } from '@tidemark/op-store/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { fileOf, folderOf, lineOf, opIn, SegmentDraft } from './segment.ts';
 
-test('LIF-1: any op comes back from its line', () => {
+test('LIF-1: any op comes back from its line', async () => {
   const text = fc.string({
     unit: fc.constantFrom('"', '\\', '\n', '\0', ':', ',', '}', '😀', 'null', 'task', ',"domain"'),
   });
@@ -20,7 +20,7 @@ test('LIF-1: any op comes back from its line', () => {
     site: whole,
     extra,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.record({ seq: whole, op: fields.map(anOp) }), (one) => void expect(opIn(lineOf(one))).toEqual(one)),
   );
 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { claimSeq, I64_MAX } from '@tidemark/wire';
 import { anOp } from '../testing/index.ts';
 import {
@@ -79,7 +79,7 @@ describe('a round', () => {
     expect(planRound(waiting(5), near(0n), 49).ops.length).toBe(0);
   });
 
-  it('RLY-8: takes the first ops in their order, as many as fit, whatever they are', () => {
+  it('RLY-8: takes the first ops in their order, as many as fit, whatever they are', async () => {
     const one = fc.record({
       opId: fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f', 'g'),
       units: fc.oneof(fc.integer({ min: 4, max: 100 }), fc.integer({ min: 4, max: 802 })),
@@ -90,7 +90,7 @@ describe('a round', () => {
       base: fc.oneof(fc.bigInt(0n, I64_MAX), fc.constantFrom(0n, 1n, I64_MAX - 1n)),
       flip: fc.option(fc.bigInt(0n, 3n)),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(one, { maxLength: 60 }), position, fc.integer({ min: 1, max: 60 }), (ops, at, opsMax) => {
         const all = ops.map(({ opId, ...rest }) => aWaitingOp(opId, rest));
         const round = planRound(all, at, opsMax);
@@ -201,9 +201,9 @@ describe('the transaction of a round', () => {
     expect(items.slice(5).map(({ Put }) => Put?.Item?.['seq']?.N)).toEqual(['41', '42', '43']);
   });
 
-  it('RLY-8: stands in the places that its layout names', () => {
+  it('RLY-8: stands in the places that its layout names', async () => {
     const claims = fc.array(fc.boolean(), { minLength: 1, maxLength: 49 });
-    fc.assert(
+    await fc.assert(
       fc.property(claims, fc.constantFrom(0n, 9n), fc.boolean(), (claimed, base, isFlipped) => {
         const all = claimed.map((isClaimed, i) => aWaitingOp(`op-${i}`, { isClaimed }));
         const round = planRound(all, { counter: base, base, flip: isFlipped ? base : null }, 49);

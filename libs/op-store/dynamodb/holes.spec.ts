@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { BurnedMemory, BurnedSeqs, type SeqRange, type HoleGroup, groupsOf, type ShownOp } from './holes.ts';
 
 const SEQS = 60n;
@@ -14,8 +14,8 @@ function seqsOf(ranges: readonly SeqRange[]): bigint[] {
 }
 
 describe('the burned seqs of a stream', () => {
-  it('RLY-9: are known one by one, whatever ranges they came in', () => {
-    fc.assert(
+  it('RLY-9: are known one by one, whatever ranges they came in', async () => {
+    await fc.assert(
       fc.property(fc.array(aRange, { maxLength: 30 }), aRange, (added, asked) => {
         const burned = new BurnedSeqs();
         for (const range of added) burned.add(range);
@@ -31,8 +31,8 @@ describe('the burned seqs of a stream', () => {
     );
   });
 
-  it('RLY-9: take one range for each run, however it grew', () => {
-    fc.assert(
+  it('RLY-9: take one range for each run, however it grew', async () => {
+    await fc.assert(
       fc.property(fc.array(aRange, { minLength: 1, maxLength: 30 }), (added) => {
         const burned = new BurnedSeqs();
         for (const range of added) burned.add(range);
@@ -149,10 +149,10 @@ describe('the holes of a page', () => {
     expect(rest).toMatchObject({ seqs: [1002n], witness: 1003n, isLongRun: false });
   });
 
-  it('RLY-9: are each in one group, from below, under a witness that was shown and is none larger than another', () => {
+  it('RLY-9: are each in one group, from below, under a witness that was shown and is none larger than another', async () => {
     const seqs = fc.uniqueArray(fc.integer({ min: 3, max: 600 }), { minLength: 1, maxLength: 40 });
     const known = fc.array(fc.tuple(fc.bigInt(1n, 600n), fc.bigInt(0n, 120n)), { maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(seqs, known, fc.bigInt(-1n, 2n), fc.boolean(), (places, ranges, after, longRuns) => {
         const shown = places.sort((a, b) => a - b).map((seq) => ({ seq: BigInt(seq), bytes: (seq * 37) % 11 }));
         const burned = new BurnedSeqs();

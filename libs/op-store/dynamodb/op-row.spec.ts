@@ -1,5 +1,5 @@
 import { PutItemCommand } from '@aws-sdk/client-dynamodb';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Fault } from '@tidemark/kernel';
 import { serverTests } from '@tidemark/tools-services/testing';
 import { I64_MAX, I64_MIN, type Op } from '@tidemark/wire';
@@ -68,7 +68,7 @@ describe('the item of an op', () => {
     expect(opItem('s', 1n, { ...FIRST_OP, extra: '{"sig":"mQ"}' })).toHaveProperty('extra', { S: '{"sig":"mQ"}' });
   });
 
-  it('RLY-2: comes back as it went, whatever is in it', () => {
+  it('RLY-2: comes back as it went, whatever is in it', async () => {
     const int64 = fc.bigInt(I64_MIN, I64_MAX);
     const op = fc.record({
       envelopeVersion: fc.integer({ min: 0, max: 65_535 }),
@@ -85,7 +85,7 @@ describe('the item of an op', () => {
       wallClock: fc.string(),
       extra: fc.constantFrom('{}', '{"sig":7}', '{"big":9007199254740993}'),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.bigInt(1n, I64_MAX), op, (seq, given) => {
         expect(toSequencedOp(opItem('s', seq, given))).toEqual({ seq, op: given });
       }),

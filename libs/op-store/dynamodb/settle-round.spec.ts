@@ -1,5 +1,5 @@
 import type { CancellationReason } from '@aws-sdk/client-dynamodb';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { I64_MAX } from '@tidemark/wire';
 import { type TransactionLayout, layoutOf, type Round, type WaitingOp } from './append-round.ts';
 import { type RoundCancellation, settleRound } from './settle-round.ts';
@@ -83,14 +83,14 @@ describe('the reasons of a cancelled round', () => {
     expect(settleRound(round, reasons)).toEqual({ kind: 'claimed', claims: [{ at: 2, item: claim }], counter: 0n });
   });
 
-  it('RLY-5, RLY-8: rounds of any size settle as small ones do', () => {
+  it('RLY-5, RLY-8: rounds of any size settle as small ones do', async () => {
     const code = fc.constantFrom(...CODES, 'None', 'None');
     const check = fc.constantFrom(null, 'present' as const, 'absent' as const);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.boolean(), { minLength: 1, maxLength: 49 }),
         check,
-        fc.infiniteStream(code),
+        fc.iterator(code),
         (claimed, of, stream) => {
           const round = aRound(claimed, of);
           const layout = layoutOf(round);

@@ -1,6 +1,6 @@
 import type { OpStore } from '../index.ts';
 import { anOp, MemoryOpStore } from '../testing/index.ts';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { sqliteOpStore } from './index.ts';
 import { openToWrite } from './log-writer.ts';
 import { Scratch } from '../testing/sqlite/scratch.ts';
@@ -47,7 +47,7 @@ it('RLY-3, RLY-4, RLY-5: every sequence of calls is answered as the memory model
   const [ours, model] = [sqliteOpStore(connection, scratch.time), new MemoryOpStore()];
   let run = 0;
   await fc.assert(
-    fc.asyncProperty(fc.array(call, { minLength: 1, maxLength: 30 }), async (calls) => {
+    fc.property(fc.array(call, { minLength: 1, maxLength: 30 }), async (calls) => {
       run++;
       for (const answerOf of calls) expect(await answerOf(ours, run)).toEqual(await answerOf(model, run));
     }),

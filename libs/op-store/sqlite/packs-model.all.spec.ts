@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { I64_MAX, type Op } from '@tidemark/wire';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { anOp, MemoryOpLog, MemoryOpStore } from '../testing/index.ts';
 import { createUnpackedLog, useTinyPacks } from '../testing/sqlite/formats.ts';
 import { Scratch } from '../testing/sqlite/scratch.ts';
@@ -139,7 +139,7 @@ function connectUnsynced(scratch: Scratch) {
 test('PAK-1: two relays on a log that starts packing answer appends, cuts and erasures as the memory model does', async () => {
   let inLastLevel = 0;
   const steps = fc.array(step, { minLength: 8, maxLength: 40, size: 'max' });
-  const property = fc.asyncProperty(steps, fc.nat(7), fc.integer({ min: 2, max: 9 }), async (steps, packAt, opsMax) => {
+  const property = fc.property(steps, fc.nat(7), fc.integer({ min: 2, max: 9 }), async (steps, packAt, opsMax) => {
     const [scratch, model] = [new Scratch(), new Model(new MemoryOpLog())];
     await createUnpackedLog(scratch.file);
     const connections = [await connectUnsynced(scratch), await connectUnsynced(scratch)];

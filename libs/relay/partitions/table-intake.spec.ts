@@ -208,7 +208,7 @@ describe('a batch', () => {
       router: world.router,
       opStore: world.log,
       clock: world.time,
-      sleeper: { sleep: () => new Promise(setImmediate) },
+      sleeper: { sleep: () => new Promise((resolve) => setImmediate(resolve)) },
       random: new SeededRandom(1),
       log: { warn() {} },
       metrics: { appended() {}, repeated() {}, parked() {} },

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { ManualTime } from '@tidemark/kernel/testing';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createLog } from '../telemetry/log.ts';
 import { type Caller, mayDo } from './access.ts';
 import { openJwt } from './jwt.ts';
@@ -142,13 +142,13 @@ test.each([
   expect(streamsOf(callerWith({ id, org: 'o' }, reading('u-{id}')))).toEqual(streams);
 });
 
-test('SEC-1: whatever their claims are, two users share no stream, and none has that of a table', () => {
+test('SEC-1: whatever their claims are, two users share no stream, and none has that of a table', async () => {
   const text = fc.string({ unit: fc.constantFrom(...'a-/:.*%2F{}é'), minLength: 1, maxLength: 3 });
   const user = fc.record({ sub: text, org: text });
   const rules = rulesOf(reading('u-{sub}', 'u-{sub}/*', 'o-{org}:{sub}'));
   const callerOf = (claims: Caller['claims']) =>
     (applyRules(rules, { name: 'n', grants: [], roles: [], claims }) as { caller: Caller }).caller;
-  fc.assert(
+  await fc.assert(
     fc.property(user, user, (one, other) => {
       fc.pre(one.sub !== other.sub);
       const streams = streamsOf(callerOf(other)).map((name) => name.replace(/\*$/, 'x'));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { strongest } from '../changes.ts';
 import { strengthOf, versionOf } from './cells.ts';
 
@@ -12,9 +12,9 @@ const versions = fc.record({ rank: INT64, lamport: INT64, site: INT64, seq: INT6
 const rules = fc.constantFrom('higher' as const, 'lower' as const);
 
 describe('a version as a text', () => {
-  it('FLD-1: is greater than another exactly when its write wins', () => {
+  it('FLD-1: is greater than another exactly when its write wins', async () => {
     const cell = { effect: 'register', kind: 'k', id: 'i', field: 'f', shape: 'register', member: '' } as const;
-    fc.assert(
+    await fc.assert(
       fc.property(versions, versions, rules, (a, b, rule) => {
         const [winner] = strongest([
           { ...cell, value: 'b', rule, version: b },
@@ -25,8 +25,8 @@ describe('a version as a text', () => {
     );
   });
 
-  it('FLD-1: gives the version back, all 64 bits of each part', () => {
-    fc.assert(
+  it('FLD-1: gives the version back, all 64 bits of each part', async () => {
+    await fc.assert(
       fc.property(versions, rules, (version, rule) => {
         expect(versionOf(strengthOf(version, rule))).toEqual(version);
       }),

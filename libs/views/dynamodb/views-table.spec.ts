@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compareUtf8 } from '@tidemark/kernel';
 import {
   SORT_KEY_BYTES_MAX,
@@ -27,8 +27,8 @@ const inside = (sk: string, { from, to }: { from: string; to: string }) =>
   compareUtf8(sk, from) >= 0 && compareUtf8(sk, to) <= 0;
 
 describe('keys of the views table', () => {
-  it('SEC-2: are different for different documents, and give the id back', () => {
-    fc.assert(
+  it('SEC-2: are different for different documents, and give the id back', async () => {
+    await fc.assert(
       fc.property(epochs, text, text, epochs, text, text, (e1, k1, i1, e2, k2, i2) => {
         const isSame = e1 === e2 && k1 === k2 && i1 === i2;
         expect(documentKey(e1, k1, i1) === documentKey(e2, k2, i2)).toBe(isSame);
@@ -38,8 +38,8 @@ describe('keys of the views table', () => {
     );
   });
 
-  it('FLD-8: sort the documents of a kind by the bytes of their ids, apart from every other kind and epoch', () => {
-    fc.assert(
+  it('FLD-8: sort the documents of a kind by the bytes of their ids, apart from every other kind and epoch', async () => {
+    await fc.assert(
       fc.property(epochs, epochs, text, text, text, text, (epoch, other, kind, kind2, a, b) => {
         const [one, two] = [documentKey(epoch, kind, a), documentKey(epoch, kind, b)];
         expect(Math.sign(compareUtf8(one, two))).toBe(Math.sign(compareUtf8(a, b)));
@@ -54,8 +54,8 @@ describe('keys of the views table', () => {
     );
   });
 
-  it('FLD-6: sort parked ops by their seqs as numbers, apart from documents and marks', () => {
-    fc.assert(
+  it('FLD-6: sort parked ops by their seqs as numbers, apart from documents and marks', async () => {
+    await fc.assert(
       fc.property(epochs, seqs, seqs, text, (epoch, a, b, id) => {
         const [one, two] = [parkedKey(epoch, a), parkedKey(epoch, b)];
         expect(Math.sign(compareUtf8(one, two))).toBe(a < b ? -1 : a > b ? 1 : 0);

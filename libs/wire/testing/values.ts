@@ -1,5 +1,5 @@
 import { compareUtf8, Fault } from '@tidemark/kernel';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { JsonNumber, JsonObject, type JsonValue } from '../json-read.ts';
 import { writeJson } from '../json-write.ts';
 import { I64_MAX, I64_MIN, type Op, OP_FIELDS } from '../op.ts';

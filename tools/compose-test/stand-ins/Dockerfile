@@ -6,6 +6,8 @@ ADD rootfs.tar /
 CMD ["bash"]
 
 FROM debian AS node
+COPY --chmod=755 install.sh /
+RUN /install.sh libatomic1
 RUN groupadd --gid 1000 node && useradd --uid 1000 --gid node --create-home --shell /bin/bash node
 COPY node /usr/local/bin/node
 COPY npm /usr/local/lib/node_modules/npm

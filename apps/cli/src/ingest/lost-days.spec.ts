@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { findDaysWithoutRows } from './lost-days.ts';
 
 const days = (month: string, first: number, last: number): string[] =>
@@ -32,9 +32,9 @@ test.each([
   expect(find(APRIL, [files.flat()])).toEqual({ lost: [], withdrawn: missing });
 });
 
-test('exactly the stored days without a row are reported, and files with every stored day pass', () => {
+test('exactly the stored days without a row are reported, and files with every stored day pass', async () => {
   const someDays = fc.subarray([...MARCH, ...APRIL]);
-  fc.assert(
+  await fc.assert(
     fc.property(someDays, fc.array(someDays, { maxLength: 4 }), (stored, files) => {
       const inFiles = new Set(files.flat());
       const { lost, withdrawn } = find(stored, files);

@@ -11,7 +11,7 @@ const anyLog = fc
 
 /** A log folded in order gives what the catalogue specifies. `each` gets every op. */
 export function foldsAsSpecified(runs: number, each: (op: SequencedOp) => void = () => {}): Promise<void> {
-  const property = fc.asyncProperty(anyLog, async (ops) => {
+  const property = fc.property(anyLog, async (ops) => {
     ops.forEach(each);
     const views = new MemoryViews();
     await fold(views, ops);
@@ -26,7 +26,7 @@ export function foldsAsSpecified(runs: number, each: (op: SequencedOp) => void =
  */
 export function foldsAlikeInAnyOrder(runs: number): Promise<void> {
   const delivered = anyLog.chain((ops) => fc.tuple(fc.constant(ops), deliveries(ops)));
-  const property = fc.asyncProperty(delivered, async ([ops, [first, second]]) => {
+  const property = fc.property(delivered, async ([ops, [first, second]]) => {
     const inOrder = new MemoryViews();
     await fold(inOrder, ops);
     const views = new MemoryViews();

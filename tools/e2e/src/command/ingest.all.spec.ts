@@ -135,15 +135,3 @@ test('rows of an open pipe are posted at once, Ctrl-C says how to go on, and --f
   save('rest.csv', ...lines.slice(0, 3), 'p3,3');
   expect(rows(await tidemark('ingest rest.csv --from-line 4 --json'))).toMatchObject([{ accepted: 1, duplicates: 0 }]);
 });
-
-test('on an older Node too, Ctrl-C ends an import by its signal, so that a shell script ends with it', async () => {
-  const [program, ...launcher] = TIDEMARK.command;
-  const asOldNode = `--import=data:text/javascript,Object.defineProperty(process.versions,'node',{value:'20.19.0'})`;
-  const args = [asOldNode, ...launcher, 'ingest', '-', '--format', 'csv', '--json'];
-  const child = spawn(program, args, { cwd: site.folder, env: site.env });
-  const ended = once(child, 'exit');
-  child.stdin.write('event_id,n\nshort\n');
-  await Promise.race([once(child.stdout, 'data'), ended]);
-  child.kill('SIGINT');
-  expect(await ended).toEqual([null, 'SIGINT']);
-});

@@ -8,7 +8,7 @@
 // an invoice. Two of three voids are written into the table's file directly, because the command waits a minute.
 //
 // SQLite logs have packs of two ops, but a seed that is divisible by 4 begins with a log in the format of 0.2.0.
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { root } from '../testing/root.ts';
 import { ACTIONS, type Action, type Pick, install } from './actions.ts';
 import { BILLING_ACTIONS, finishBilling } from './billing.ts';
@@ -125,8 +125,12 @@ function commandsOf(suite: Suite): fc.Arbitrary<fc.AsyncCommand<Model, Run>>[] {
 const SEED_STRIDE = 1_000_003;
 
 /** Returns the first seed from this one that draws enough steps. A filter would also keep failures from shrinking. */
-function findLongSeed(sequences: fc.Arbitrary<Iterable<unknown>>, seed: number, stepsMin: number): number {
-  const [steps] = fc.sample(sequences, { seed, numRuns: 1, unbiased: true });
+async function findLongSeed(
+  sequences: fc.Arbitrary<Iterable<unknown>>,
+  seed: number,
+  stepsMin: number,
+): Promise<number> {
+  const [steps] = await fc.sample<Iterable<unknown>>(sequences, { seed, numRuns: 1, plugins: [fc.unbiased()] });
   return [...steps!].length >= stepsMin ? seed : findLongSeed(sequences, seed + SEED_STRIDE, stepsMin);
 }
 
@@ -138,7 +142,7 @@ export async function runSequence(seed: number, options: SequenceOptions): Promi
   const title = `seed ${seed}, from ${store}${isUpgraded ? '' : ' on the previous release'}`;
   let result: Sequence = { title, actions: [], invoices: { passed: 0, accepted: 0 }, failure: null };
   const sequences = fc.commands(commandsOf(suite), { maxCommands: options.stepsMax, size: 'max' });
-  const property = fc.asyncProperty(sequences, async (commands) => {
+  const property = fc.property(sequences, async (commands) => {
     const [model, site] = [
       newModel(store, isUpgraded),
       new Deployment(options.servers, isUpgraded ? root : options.released),
@@ -159,11 +163,11 @@ export async function runSequence(seed: number, options: SequenceOptions): Promi
       await site.remove();
     }
   });
-  const { failed, errorInstance } = await fc.check(property, {
-    seed: findLongSeed(sequences, seed, suite.stepsPartMin * options.stepsMax),
-    numRuns: 1,
-    unbiased: true,
-    endOnFailure: !options.shrinks,
-  });
-  return failed && result.failure === null ? { ...result, failure: String(errorInstance) } : result;
+  const longSeed = await findLongSeed(sequences, seed, suite.stepsPartMin * options.stepsMax);
+  try {
+    await fc.assert(property, { seed: longSeed, numRuns: 1, plugins: [fc.unbiased()], endOnFailure: !options.shrinks });
+    return result;
+  } catch (error) {
+    return { ...result, failure: result.failure ?? String((error as Error).cause ?? error) };
+  }
 }

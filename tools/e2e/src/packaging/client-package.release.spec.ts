@@ -54,7 +54,7 @@ test('require gives the exports of import, and the same classes where Node can r
   expect(await application.run(process.execPath, file)).toBe('same\nsame\n');
 });
 
-test('the examples run on Node 20 and 24, edit one item many times, and lose nothing when they run again', async () => {
+test('the examples run on Node 20 and 26, edit one item many times, and lose nothing when they run again', async () => {
   const env = { TIDEMARK_DATA: path.join(application.folder, 'data') };
   const addresses = { RELAY_ADDR: '127.0.0.1:0', FOLD_ADDR: '127.0.0.1:0' };
   const names = ['relay', 'fold-worker'] as const;
@@ -84,7 +84,7 @@ test('the examples run on Node 20 and 24, edit one item many times, and lose not
 const METERING = `const [url, id] = process.argv.slice(2);
 connectMeter({ url }).record({ event_id: id, time: new Date(), bytes: 2n ** 64n });`;
 
-test('a script that records and ends sends its event, in both module formats on Node 20 and 24', async () => {
+test('a script that records and ends sends its event, in both module formats on Node 20 and 26', async () => {
   const scripts = [
     application.write('meter.mjs', `import { connectMeter } from '@tidemark/client';\n${METERING}`),
     application.write('meter.cjs', `const { connectMeter } = require('@tidemark/client');\n${METERING}`),
