@@ -90,7 +90,7 @@ describe('the reasons of a cancelled round', () => {
       fc.property(
         fc.array(fc.boolean(), { minLength: 1, maxLength: 49 }),
         check,
-        fc.iterator(code),
+        fc.iterator(code, { minLength: Infinity }),
         (claimed, of, stream) => {
           const round = aRound(claimed, of);
           const layout = layoutOf(round);
