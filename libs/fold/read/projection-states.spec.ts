@@ -27,6 +27,11 @@ test('a stream names its projections with their sources, and those that have fai
   expect((await read()).projections.map(({ failed }) => failed)).toEqual([true, true]);
 });
 
+test('a projection with emit names the table of its records', async () => {
+  const { read } = deploy(new ProjectionRig(), { projections: [{ ...ACCOUNT, emit: () => null }, LENGTH] });
+  expect((await read()).projections.map(({ emits_to: table }) => table)).toEqual(['account_emitted', undefined]);
+});
+
 test('a projection is refused with the cause of its reads, even before the first event', async () => {
   const rig = new ProjectionRig();
   rig.setFile(STREAM, { ordered: undefined });

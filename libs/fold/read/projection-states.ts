@@ -1,5 +1,6 @@
 import { asFault } from '@tidemark/kernel';
 import type { Views } from '@tidemark/views';
+import { emittedTable } from '@tidemark/wire';
 import type { ProjectionState, ProjectionStates } from '@tidemark/wire/responses';
 import { failuresOf, mayHaveFailed } from '../projections/failures.ts';
 import { type Projections, projectedKinds } from '../projections/projections.ts';
@@ -26,9 +27,10 @@ export async function readProjectionStates(
   ]);
   const kinds = [...named].filter((kind) => totals.isProjected(table, kind));
   const describe = async (kind: string): Promise<ProjectionState> => {
-    const from = ours?.get(kind)?.from;
+    const { from, emit } = ours?.get(kind) ?? {};
+    const links = { ...(from && { from }), ...(emit && { emits_to: emittedTable(kind) }) };
     const state = await readState(totals, table, kind);
-    return { kind, ...(from && { from }), ...state, failed: await hasFailed(views, table, kind) };
+    return { kind, ...links, ...state, failed: await hasFailed(views, table, kind) };
   };
   return {
     projections: await Promise.all(kinds.map(describe)),
