@@ -1,6 +1,6 @@
 import type { StreamEnds } from '@tidemark/wire/responses';
 import { targetOf } from '../context/contexts.ts';
-import { type Api, streamRoute } from '../kit/api.ts';
+import { type Api, segment, streamRoute } from '../kit/api.ts';
 import type { Call } from '../kit/command.ts';
 import { UNWRITTEN } from '../kit/table-files.ts';
 import { Problem } from '../kit/terminal.ts';
@@ -17,6 +17,6 @@ async function hasHadEvents(relay: Api, stream: string): Promise<boolean> {
   if (partitions !== undefined || BigInt(floor) > 0n) return true;
   if (BigInt(head) === 0n) return false;
   // After a restore even a stream without ops has a head.
-  const { ops } = await relay.request<{ ops: unknown[] }>('GET', `${streamRoute(stream)}/ops?since=0&limit=1`);
+  const { ops } = await relay.request<{ ops: unknown[] }>('GET', `/streams/${segment(stream)}/ops?since=0&limit=1`);
   return ops.length > 0;
 }
