@@ -16,7 +16,7 @@ import type { InvoiceRow } from './rows.ts';
 import type { WithProgress } from './services.ts';
 
 /** What a folder has billed so far. */
-export interface Ledger {
+export interface InvoiceLedger {
   readonly headers: readonly InvoiceHeader[];
   /** The rows of each open period, from all invoices. */
   readonly billed: ReadonlyMap<string, readonly InvoiceRow[]>;
@@ -24,13 +24,13 @@ export interface Ledger {
   readonly checksum: string | null;
 }
 
-export const EMPTY_LEDGER: Ledger = { headers: [], billed: new Map(), checksum: null };
+export const EMPTY_LEDGER: InvoiceLedger = { headers: [], billed: new Map(), checksum: null };
 
 const TOP = '.';
 const RESTORE = 'restore it from a backup, because every later invoice depends on it';
 
 /** Throws if a file is damaged, foreign, or missing before the last. */
-export async function readLedger(place: Archive, withProgress: WithProgress): Promise<Ledger> {
+export async function readLedger(place: Archive, withProgress: WithProgress): Promise<InvoiceLedger> {
   const lastName = (await place.files(TOP)).findLast(isInvoiceFile);
   const count = Number.parseInt(lastName ?? '0', 10);
   const headers: InvoiceHeader[] = [];

@@ -14,7 +14,7 @@ export {
   writeRows,
 } from './file.ts';
 export { parseFilter } from './filter.ts';
-export { EMPTY_LEDGER, type Ledger, readInvoice, readLedger, saveInvoice } from './folder.ts';
+export { EMPTY_LEDGER, type InvoiceLedger, readInvoice, readLedger, saveInvoice } from './folder.ts';
 export {
   compareBounds,
   EMPTY_RANGE,

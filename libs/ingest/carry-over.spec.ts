@@ -1,4 +1,4 @@
-import { announceErasure, announceRestore, restoresOf } from '@tidemark/broker';
+import { announceErasure, announceIdReset, idResetsOf } from '@tidemark/broker';
 import { Fault } from '@tidemark/kernel';
 import { opIdOf } from '@tidemark/wire';
 import { fixedTables, openTable } from './tables.ts';
@@ -11,7 +11,7 @@ const withRetention = (retentionMs: number) =>
   new IngestWorld({ tables: fixedTables({ '0': [{ ...openTable('events'), retentionMs }] }) });
 
 const restore = ({ broker, time }: IngestWorld) =>
-  announceRestore(broker, { base: BigInt(time.now()) * 1000n, atMs: time.now() });
+  announceIdReset(broker, { base: BigInt(time.now()) * 1000n, atMs: time.now() });
 
 test.each([0, RETENTION_MS])(
   'LIF-16: after each restore a record is accepted once more, with the op id that it had (retention %d)',
@@ -69,7 +69,7 @@ test('LIF-16: a record whose earlier id cannot be looked up is refused, and can 
 test('LIF-16: a relay that announces a known restore again, also an older one, changes nothing', async () => {
   const { broker } = withRetention(0);
   const announced = [];
-  for (const base of [5n, 9n, 9n, 5n]) announced.push(await announceRestore(broker, { base, atMs: 1 }));
+  for (const base of [5n, 9n, 9n, 5n]) announced.push(await announceIdReset(broker, { base, atMs: 1 }));
   expect(announced).toEqual([true, true, false, false]);
-  expect((await restoresOf(broker)).map(({ base }) => base)).toEqual([9n, 5n]);
+  expect((await idResetsOf(broker)).map(({ base }) => base)).toEqual([9n, 5n]);
 });

@@ -1,10 +1,10 @@
 import {
   announceErasure,
-  announceRestore,
+  announceIdReset,
   erasuresOf,
   placementOf,
   recordPlacement,
-  restoresOf,
+  idResetsOf,
 } from '@tidemark/broker';
 import { MemoryBroker, MemoryQueues } from '@tidemark/broker/testing';
 import type { IdTransfer, KnownId } from '@tidemark/dedupe';
@@ -34,7 +34,7 @@ function listed(ids: (KnownId | null)[]): IdTransfer {
 test('MOV-3: ids get the erasures of the new broker, those of restores stay apart, and erased ones stay behind', async () => {
   const [from, to, moved] = [newBroker(), newBroker(), [] as KnownId[]];
   for (let erasures = 0; erasures < 2; erasures++) await announceErasure(from, topic);
-  for (const base of [1000n, 2000n]) await announceRestore(from, { base, atMs: Number(base) });
+  for (const base of [1000n, 2000n]) await announceIdReset(from, { base, atMs: Number(base) });
   await recordPlacement(from, topic, { partitions: 4, partition_key: 'order' });
   const old = await erasuresOf(from, topic);
   const ids = listed([known('erased', old - 1n), known('first', old), known('now', old + 2000n, 7), null]);
@@ -43,7 +43,7 @@ test('MOV-3: ids get the erasures of the new broker, those of restores stay apar
   const term = await erasuresOf(to, topic);
   expect([counts, term === 0n || term === old]).toEqual([{ ids: 2, unnamed: 1 }, false]);
   expect(moved).toEqual([known('first', term), known('now', term + 2000n, 7)]);
-  expect(await restoresOf(to)).toEqual(await restoresOf(from));
+  expect(await idResetsOf(to)).toEqual(await idResetsOf(from));
   expect(await placementOf(to, topic)).toEqual({ partitions: 4, partition_key: 'order' });
 });
 

@@ -1,4 +1,4 @@
-import { announceErasure, announceRestore, mayHaveLost, restoresOf, SEAT, strandingOf } from '@tidemark/broker';
+import { announceErasure, announceIdReset, mayHaveLost, idResetsOf, SEAT, strandingOf } from '@tidemark/broker';
 import { MemoryBroker, MemoryQueues } from '@tidemark/broker/testing';
 import { MemoryDedupeStore, MemoryDeduplicator } from '@tidemark/dedupe/testing';
 import { ManualTime, SeededRandom } from '@tidemark/kernel/testing';
@@ -46,7 +46,7 @@ test('ids are kept through restarts, and forgotten at each change of broker, wit
     const number = await numberAt(broker);
     expect(await (await start(broker))()).toEqual([]);
     expect(await numberAt(broker)).toBe(number);
-    expect((await restoresOf(broker)).filter((restore) => mayHaveLost(restore, '0'))).toEqual([]);
+    expect((await idResetsOf(broker)).filter((restore) => mayHaveLost(restore, '0'))).toEqual([]);
     await announceErasure(broker, TABLE);
     numbers.push(number, await numberAt(broker));
   }
@@ -63,7 +63,7 @@ test('a table whose ids expire still finds those of the former broker', async ()
     await start(broker);
     const erasures = new Erasures(broker, clock);
     const now = await erasures.known(TABLE);
-    expect(erasures.beforeRestores(TABLE, HOUR_MS)).toContain(former);
+    expect(erasures.beforeResets(TABLE, HOUR_MS)).toContain(former);
     former = now;
   }
 });
@@ -72,12 +72,12 @@ test('an old restore that a relay announces to the new broker brings no ids back
   const { brokers, start, numberAt } = await open();
   const [a, b] = brokers;
   const restore = { base: 5n, atMs: 0 };
-  await announceRestore(a, restore);
+  await announceIdReset(a, restore);
   await start(a);
-  await announceRestore(a, { base: 6000n, atMs: 6, lostBy: '0' });
+  await announceIdReset(a, { base: 6000n, atMs: 6, lostBy: '0' });
   await start(a);
   await start(b);
-  await announceRestore(b, restore);
+  await announceIdReset(b, restore);
   expect(await numberAt(b)).toBeGreaterThan(6000n);
 });
 
@@ -87,11 +87,11 @@ test('a table whose ids expire still finds them after a restore onto another bro
   await start(a);
   await start(b);
   const former = await numberAt(b);
-  await announceRestore(c, { base: BigInt(clock.now() + 1) * 1000n, atMs: clock.now() });
+  await announceIdReset(c, { base: BigInt(clock.now() + 1) * 1000n, atMs: clock.now() });
   await start(c);
   const erasures = new Erasures(c, clock);
   expect(await erasures.known(TABLE)).toBeGreaterThan(former);
-  expect(erasures.beforeRestores(TABLE, HOUR_MS)).toContain(former);
+  expect(erasures.beforeResets(TABLE, HOUR_MS)).toContain(former);
 });
 
 test('two ingests that run with different brokers forget their ids once', async () => {
@@ -99,7 +99,7 @@ test('two ingests that run with different brokers forget their ids once', async 
   const [a, b] = brokers;
   const checks = [await start(a), await start(b)];
   for (const check of [...checks, ...checks]) await check();
-  expect([await restoresOf(a), await restoresOf(b)]).toMatchObject([[], [{}]]);
+  expect([await idResetsOf(a), await idResetsOf(b)]).toMatchObject([[], [{}]]);
 });
 
 test('QRY-8: events without a relay are reported to each later broker, until one has a relay', async () => {

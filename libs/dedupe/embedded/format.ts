@@ -92,7 +92,7 @@ export function commitEndMs(value: Uint8Array): number | null {
 }
 
 /** The event that an id stands for, from its first claim on. */
-export interface StoredEvent {
+export interface ClaimedEvent {
   readonly occurrence: number;
   /**
    * Wall clock, one retention after the last claim. From then on the id stands for another event, unless this one was
@@ -106,7 +106,7 @@ const EVENT_BYTES = 17;
 
 export const eventKey = (stored: string): string => `${stored}@`;
 
-export function encodeEvent({ occurrence, endsMs }: StoredEvent): Uint8Array {
+export function encodeEvent({ occurrence, endsMs }: ClaimedEvent): Uint8Array {
   const value = new Uint8Array(EVENT_BYTES);
   const view = new DataView(value.buffer);
   value[0] = EVENT_MARK;
@@ -116,7 +116,7 @@ export function encodeEvent({ occurrence, endsMs }: StoredEvent): Uint8Array {
 }
 
 /** Null for a value of any other shape. */
-export function readEvent(value: Uint8Array): StoredEvent | null {
+export function readEvent(value: Uint8Array): ClaimedEvent | null {
   if (value.length !== EVENT_BYTES || value[0] !== EVENT_MARK) return null;
   const view = new DataView(value.buffer, value.byteOffset, EVENT_BYTES);
   return { endsMs: Number(view.getBigInt64(1)), occurrence: Number(view.getBigInt64(9)) };

@@ -30,7 +30,7 @@ async function afterLoss(kept = [1, 2], tables = new MemoryTables().set(STREAM, 
     return worker;
   };
   const problems = async (): Promise<QueryWarning[]> =>
-    (await start()).totals.findProblems(await TableMarks.read(views, [STREAM]));
+    (await start()).notices.findProblems(await TableMarks.read(views, [STREAM]));
   const beginTimeline = async (): Promise<void> => {
     jumps.push([(await rig.opStore.head(STREAM)) + 1n, BASE]);
     timelines.base = BASE;
@@ -76,9 +76,9 @@ test('LIF-28: a stream without totals warns its readers and operators', async ()
   const { rig, views, start } = await afterLoss([1, 2], new MemoryTables());
   await start();
   await ride(rig, STREAM, 5, 6, 7);
-  const { totals } = await start();
-  expect(totals.warnings()).toEqual([expect.stringContaining('seqs 3 to 4')]);
-  expect(await totals.warningOf(await TableMarks.read(views, [STREAM]), 'events', [], false)).toContain('seqs 3 to 4');
+  const { notices } = await start();
+  expect(notices.warnings()).toEqual([expect.stringContaining('seqs 3 to 4')]);
+  expect(await notices.warningOf(await TableMarks.read(views, [STREAM]), 'events', [], false)).toContain('seqs 3 to 4');
 });
 
 test('an empty log may be a wrong setting, so the loss is noted only when the stream gets ops', async () => {

@@ -24,7 +24,7 @@ async function erased({ isFolded = true, erasure = {}, followed = 0n }) {
   await worker.look(S).then(() => rest(worker));
   const read = async () => [
     (await shownTotals(rig.views, S)).Bo,
-    await worker.totals.warningOf(await TableMarks.read(rig.views, [S]), PER_CUSTOMER.name, [], false),
+    await worker.notices.warningOf(await TableMarks.read(rig.views, [S]), PER_CUSTOMER.name, [], false),
   ];
   const { opStore, views, time: clock } = rig;
   const operator = new FoldOperator({ opStore, views, worker, timelines, reducers: [eventReducer], clock });
@@ -36,11 +36,11 @@ const WARNING = expect.stringMatching(/up to seq 2, which were erased .* tidemar
 test('ERA-1: a total that counts erased events warns until they are removed, and keeps the later ones', async () => {
   const { worker, operator, read } = await erased({});
   expect(await read()).toEqual([bodyOfRides([1, 2, 3]), WARNING]);
-  expect(worker.totals.warnings()).toEqual([WARNING]);
+  expect(worker.notices.warnings()).toEqual([WARNING]);
   expect((await operator.streams(null, 9)).streams).toMatchObject([{ keeps_erased: true }]);
   await operator.erase(S, 'last').then(() => rest(worker));
   expect(await read()).toEqual([bodyOfRides([3]), null]);
-  expect(worker.totals.warnings()).toEqual([]);
+  expect(worker.notices.warnings()).toEqual([]);
   expect((await operator.streams(null, 9)).streams[0]).not.toHaveProperty('keeps_erased');
 });
 
@@ -85,9 +85,9 @@ test.each([
 test('a watermark that has only crossed the jump of a restore has passed no op', async () => {
   const { rig, worker, timelines } = await erased({ isFolded: false });
   const mark = (await rig.views.mark(S))!;
-  expect(await worker.totals.hasOps(new TableMarks([S], [mark]))).toBe(true);
+  expect(await worker.notices.hasOps(new TableMarks([S], [mark]))).toBe(true);
   Object.assign(timelines, { jumps: async () => [[3n, 3n]] });
-  expect(await worker.totals.hasOps(new TableMarks([S], [mark]))).toBe(false);
+  expect(await worker.notices.hasOps(new TableMarks([S], [mark]))).toBe(false);
 });
 
 test('once later ops are deleted too, the refusal says what a full erasure would cost', async () => {

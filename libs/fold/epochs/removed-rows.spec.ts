@@ -58,12 +58,12 @@ describe.each([0, 2])('a table with %i partitions', (partitions) => {
     await rig.send(1);
     await rest(worker);
     expect((await rig.query('fine')).rows).toEqual([rig.exact]);
-    const { text } = await findDocuments(rig.views, TABLE, 'events', null, 100, [], worker.totals);
+    const { text } = await findDocuments(rig.views, TABLE, 'events', null, 100, [], worker.notices);
     expect(JSON.parse(text).documents).toHaveLength(rig.exact.count);
-    expect(worker.totals.warnings()).toEqual([expect.stringContaining(warning)]);
+    expect(worker.notices.warnings()).toEqual([expect.stringContaining(warning)]);
     rig.change(2, [PER_CUSTOMER], CONFIRMED);
     await rest(worker);
-    expect([await storedKinds(rig), worker.totals.warnings()]).toEqual([[KEPT], []]);
+    expect([await storedKinds(rig), worker.notices.warnings()]).toEqual([[KEPT], []]);
     rig.change(3, [PER_CUSTOMER, FINE], CONFIRMED);
     await rest(worker);
     await expect(rig.query('fine')).rejects.toThrow('ops were deleted');
@@ -88,7 +88,7 @@ describe.each([0, 2])('a table with %i partitions', (partitions) => {
     const worker = rig.worker();
     rig.change(2, [], { documents: false });
     await rest(worker);
-    expect([await storedKinds(rig), worker.totals.warnings()]).toEqual([
+    expect([await storedKinds(rig), worker.notices.warnings()]).toEqual([
       ['events'],
       [expect.stringContaining('--yes')],
     ]);
@@ -96,7 +96,7 @@ describe.each([0, 2])('a table with %i partitions', (partitions) => {
     await rest(worker);
     await rig.send(1);
     await rest(worker);
-    expect([await storedKinds(rig), worker.totals.warnings()]).toEqual([[], []]);
+    expect([await storedKinds(rig), worker.notices.warnings()]).toEqual([[], []]);
   });
 
   test.each([
@@ -113,7 +113,7 @@ describe.each([0, 2])('a table with %i partitions', (partitions) => {
       },
     });
     const result =
-      read === 'query' ? rig.query(kind, views) : findDocuments(views, TABLE, kind, null, 9, [], rig.worker().totals);
+      read === 'query' ? rig.query(kind, views) : findDocuments(views, TABLE, kind, null, 9, [], rig.worker().notices);
     await expect(result).rejects.toThrow(why);
   });
 });

@@ -214,7 +214,7 @@ describe.each([0, 2])('a rebuild over two damaged ops, with %i partitions', (par
     await expect(rig.query('added')).rejects.toMatchObject({ code: 'conflict', message: like('held back') });
     expect((await readWatermark(rig.views, ...rig.streams)).build).toMatchObject({ lacking_ops: 2 });
     expect((await rig.queries().gaps(null)).streams).toMatchObject([{ problems: [like('cannot read 2 of the ops')] }]);
-    expect([worker.totals.warnings(), worker.status().pending]).toEqual([[like('--accept-loss')], 0]);
+    expect([worker.notices.warnings(), worker.status().pending]).toEqual([[like('--accept-loss')], 0]);
     rig.change(3, [CHANGED]);
     await work(worker);
     const { rebuilding, warnings } = await rig.query(NAME);
@@ -257,11 +257,11 @@ describe.each([0, 2])('a rebuild over two damaged ops, with %i partitions', (par
     await rig.send(1);
     await work(worker);
     for (const stream of rig.streams) expect(await rig.views.kinds(stream, 1)).toContain('events');
-    expect(worker.totals.warnings()).toContainEqual(like('--yes'));
+    expect(worker.notices.warnings()).toContainEqual(like('--yes'));
     expect((await rig.query(NAME)).rows).toEqual([rig.exact]);
     rig.change(3, [PER_CUSTOMER], { documents: false, discard: ['events'] });
     await work(worker);
-    expect([await rig.views.kinds(damaged, 1), worker.totals.warnings()]).toEqual([[NAME], []]);
+    expect([await rig.views.kinds(damaged, 1), worker.notices.warnings()]).toEqual([[NAME], []]);
   });
 
   test('begins again after a repair', async () => {
@@ -269,7 +269,7 @@ describe.each([0, 2])('a rebuild over two damaged ops, with %i partitions', (par
     await rig.operator(worker).rebuild(TABLE);
     await rest(worker);
     expect(await rig.query('added')).toMatchObject({ rows: [rig.exact], warnings: [] });
-    expect(worker.totals.warnings()).toEqual([]);
+    expect(worker.notices.warnings()).toEqual([]);
   });
 
   test('can be cancelled, which frees its rows', async () => {
@@ -277,7 +277,7 @@ describe.each([0, 2])('a rebuild over two damaged ops, with %i partitions', (par
     await rig.operator(worker).cancelRebuild(TABLE);
     await rest(worker);
     expect(await rig.query(NAME)).toMatchObject({ rows: [rig.exact], warnings: [] });
-    expect([worker.totals.warnings(), await rig.views.kinds(damaged, 2)]).toEqual([[], []]);
+    expect([worker.notices.warnings(), await rig.views.kinds(damaged, 2)]).toEqual([[], []]);
   });
 
   test('stays cancelled after the new total is removed under a higher revision', async () => {
@@ -287,7 +287,7 @@ describe.each([0, 2])('a rebuild over two damaged ops, with %i partitions', (par
     await rig.send(1);
     await rest(worker);
     expect(await rig.query(NAME)).toMatchObject({ rows: [rig.exact], warnings: [] });
-    expect([(await readWatermark(rig.views, ...rig.streams)).build, worker.totals.warnings()]).toEqual([null, []]);
+    expect([(await readWatermark(rig.views, ...rig.streams)).build, worker.notices.warnings()]).toEqual([null, []]);
   });
 
   test('ERA-1: does not hold up an erasure', async () => {
@@ -328,7 +328,7 @@ describe.each([0, 2])('a deletion behind a rebuild that drops kinds, with %i par
   test('TOT-4: holds it back until the loss is accepted', async () => {
     const { rig, worker } = await overtaken();
     expect(await shownRevisions(rig)).not.toContain(2);
-    expect(worker.totals.warnings()).toContainEqual(like('last copy of per_customer and events'));
+    expect(worker.notices.warnings()).toContainEqual(like('last copy of per_customer and events'));
     await rig.operator(worker).acceptRebuild(TABLE);
     await rest(worker);
     expect(await rig.query('added')).toMatchObject({ rows: [rig.exact], warnings: [] });
@@ -339,7 +339,7 @@ describe.each([0, 2])('a deletion behind a rebuild that drops kinds, with %i par
     rig.change(1, [PER_CUSTOMER]);
     await rig.operator(worker).cancelRebuild(TABLE);
     await rest(worker);
-    expect([(await rig.query(NAME)).rows, worker.totals.warnings()]).toEqual([[rig.exact], []]);
+    expect([(await rig.query(NAME)).rows, worker.notices.warnings()]).toEqual([[rig.exact], []]);
   });
 
   test('does not hold it back if the file confirms these kinds', async () => {
@@ -404,10 +404,10 @@ test('FLD-7: a first total does not drop the document of a damaged op', async ()
   const worker = rig.worker();
   await work(worker);
   expect((await rig.views.documents(TABLE, 'events', null, 9)).documents).toHaveLength(3);
-  expect(worker.totals.warnings()).toEqual([like('cannot read 1 of the ops')]);
+  expect(worker.notices.warnings()).toEqual([like('cannot read 1 of the ops')]);
   rig.change(3, []);
   await work(worker);
-  expect([await rig.views.build(TABLE), worker.totals.warnings()]).toEqual([null, []]);
+  expect([await rig.views.build(TABLE), worker.notices.warnings()]).toEqual([null, []]);
 });
 
 test('FLD-7, LIF-14: the rebuild for a late op is held back despite an old restore, but not after a new one', async () => {
@@ -420,7 +420,7 @@ test('FLD-7, LIF-14: the rebuild for a late op is held back despite an old resto
   await rig.operator(worker).retry(TABLE, 3n);
   await work(worker);
   expect((await rig.query(NAME)).rows).toEqual([rig.exact]);
-  expect(worker.totals.warnings()).toContainEqual(like('held back'));
+  expect(worker.notices.warnings()).toContainEqual(like('held back'));
 
   rig.opLog.streams.get(TABLE)!.ops.pop();
   jumps.push([3n, 1000n]);

@@ -101,17 +101,17 @@ export class ProjectionRig extends Rig {
       operator: new FoldOperator({ worker, views, opStore, clock, ...loaded }),
       rest: () => rest(worker),
       read: (kind, id, stream = STREAM) =>
-        findDocument(views, stream, kind, id, worker.totals).then(
+        findDocument(views, stream, kind, id, worker.notices).then(
           (found) => found && JSON.parse(found.text).fields.body,
           describe,
         ),
       inspect: (kind, id, tolerance) =>
-        findDocument(views, STREAM, kind, id, worker.totals, tolerance).then((found) => {
+        findDocument(views, STREAM, kind, id, worker.notices, tolerance).then((found) => {
           const { fields, folded_through: through } = JSON.parse(found!.text);
           return { body: fields.body, through, warning: found!.warning };
         }, describe),
       list: (kind, { after = null, prefix, skip } = {}) =>
-        findDocuments(views, STREAM, kind, after, 100, [], worker.totals, prefix, skip ? 'paused' : 'none').then(
+        findDocuments(views, STREAM, kind, after, 100, [], worker.notices, prefix, skip ? 'paused' : 'none').then(
           ({ text }) => {
             const { documents, next, failed } = JSON.parse(text);
             return { ids: documents.map(({ id }: { id: string }) => id), next, failed };

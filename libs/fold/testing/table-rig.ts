@@ -80,7 +80,7 @@ export class TableRig extends Rig {
   }
 
   queries(views: Views = this.views): Queries {
-    return new Queries({ views, tables: this.tables, totals: this.worker({ views }).totals });
+    return new Queries({ views, tables: this.tables, notices: this.worker({ views }).notices });
   }
 
   async query(name: string, views?: Views): Promise<ReturnType<JSON['parse']>> {

@@ -14,8 +14,8 @@ import {
   shownTotals,
 } from '../testing/totals.ts';
 import { totalsOf } from './epoch-totals.ts';
-import { Groups } from './group-cache.ts';
-import { Tally } from './tally.ts';
+import { Groups } from '../ordered/group-cache.ts';
+import { Tally } from '../ordered/tally.ts';
 
 // Four ways to keep totals that look right and are not. Each is made by changing what a worker gets from its views, and
 // has a course of events that the real worker passes and the changed one does not.

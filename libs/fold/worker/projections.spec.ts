@@ -37,7 +37,7 @@ describe('states', () => {
 
   test('are named to the reader of a misspelt kind', async () => {
     const { rig, worker } = await folded('a1');
-    const { warning } = await findDocuments(rig.views, STREAM, 'acount', null, 1, [], worker.totals);
+    const { warning } = await findDocuments(rig.views, STREAM, 'acount', null, 1, [], worker.notices);
     expect(warning).toMatch(/its totals are all; its projections are account, length$/);
   });
 
@@ -117,7 +117,7 @@ describe('states', () => {
     const { views } = lost;
     const worker = rig.deploy(MODULE, 'a', { views, timelines: { base: 1000n, async refresh() {}, jumps } }).worker;
     const read = () =>
-      findDocument(views, STREAM, 'account', 'a', worker.totals).then(
+      findDocument(views, STREAM, 'account', 'a', worker.notices).then(
         (found) => JSON.parse(found!.text).fields.body,
         ({ code }) => code,
       );
@@ -209,10 +209,10 @@ describe('reads are refused', () => {
     rig.setFile(STREAM, { revision: 2, void: [entry] });
     await rest();
     expect(await read('account', 'a')).toEqual(refused('"void" list: .* undo the change'));
-    expect(worker.totals.warnings()).toContainEqual(expect.stringMatching(`^${READS_REFUSED}.* undo the change`));
+    expect(worker.notices.warnings()).toContainEqual(expect.stringMatching(`^${READS_REFUSED}.* undo the change`));
     rig.setFile(STREAM, { revision: 3 });
     await rest();
-    expect([await read('account', 'a'), worker.totals.warnings()]).toEqual(['1', []]);
+    expect([await read('account', 'a'), worker.notices.warnings()]).toEqual(['1', []]);
   });
 
   test('PRJ-2: if ops were deleted before the projection began', async () => {
@@ -237,7 +237,7 @@ describe('PRJ-3: a key whose fold has failed', () => {
     await rig.deploy(MODULE).rest();
     const cause = String.raw`key "c" .* event "e4" \(seq 4\): RangeError: no such entry at projections.ts:\d+:\d+`;
     expect([await read('account', 'c'), await read('account', 'd')]).toEqual([refused(cause), '12']);
-    await expect(readDocumentPart(rig.views, STREAM, 'account', 'c', null, worker.totals)).rejects.toThrow('"e4"');
+    await expect(readDocumentPart(rig.views, STREAM, 'account', 'c', null, worker.notices)).rejects.toThrow('"e4"');
     expect(await read('(failed) account', 'c')).toMatchObject({ event: 'e4', state: '1' });
     expect(await read('length', '1')).toEqual(refused('any key .* the key "c" of account has failed'));
     expect(await rig.views.document(STREAM, 'account', 'c')).toBeNull();
@@ -272,7 +272,7 @@ describe('PRJ-3: a key whose fold has failed', () => {
 
   test('ends the changes of a subscriber, unless that skips it', async () => {
     const { rig, worker, rest } = await folded('a1');
-    const pages = new ChangePages({ ...rig, ...LOADED, sleeper: rig.time, totals: worker.totals });
+    const pages = new ChangePages({ ...rig, ...LOADED, sleeper: rig.time, notices: worker.notices });
     const read = async (since: string | null, topic = {}) => {
       const bounds = { documentsMax: 100, bytesMax: 1e6 };
       const { bytes } = await pages.read({ stream: STREAM, kind: 'account', prefix: '', ...topic }, since, bounds);

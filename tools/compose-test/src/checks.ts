@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { JsonValue } from '@tidemark/wire';
 import { FRONT } from './front.ts';
-import { type Ledger, type LoggedOp, documentKey } from './ledger.ts';
+import { type LoadLedger, type LoggedOp, documentKey } from './ledger.ts';
 import type { Clients } from './load.ts';
 
 export interface Outside {
@@ -25,7 +25,7 @@ export async function intakeDone({ relayFetch, signal }: Outside): Promise<void>
 }
 
 /** Resolves when the mark of every stream of the ledger is its head. */
-export async function folded({ clients, signal }: Outside, ledger: Ledger): Promise<void> {
+export async function folded({ clients, signal }: Outside, ledger: LoadLedger): Promise<void> {
   for (const stream of ledger.streams) {
     const { head } = await clients.relay.describe(stream, { signal });
     await clients.fold.waitFor(stream, head, { signal });
@@ -56,7 +56,7 @@ export async function readView(
 }
 
 /** What the demo left behind counts as accepted too: it must still be there in the end. */
-export async function addDemo(outside: Outside, ledger: Ledger): Promise<void> {
+export async function addDemo(outside: Outside, ledger: LoadLedger): Promise<void> {
   const stream = '0.events';
   for await (const page of outside.clients.relay.pages(stream, 0n, { signal: outside.signal }))
     for (const { opId, targetKind, targetId, value } of page.ops)

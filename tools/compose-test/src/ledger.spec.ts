@@ -1,5 +1,5 @@
 import { readJson } from '@tidemark/wire';
-import { Ledger, documentKey } from './ledger.ts';
+import { LoadLedger, documentKey } from './ledger.ts';
 
 const op = (n: number) => ({ stream: '0.events', opId: `op-${n}`, kind: 'events', id: `e-${n}`, body: `{"n":${n}}` });
 const view = (...numbers: number[]) =>
@@ -7,10 +7,10 @@ const view = (...numbers: number[]) =>
 const log = (...numbers: number[]) =>
   numbers.map((n, at) => ({ opId: `op-${n}`, lamport: BigInt(at), targetKind: 'events', targetId: `e-${n}` }));
 
-let ledger: Ledger;
+let ledger: LoadLedger;
 
 beforeEach(() => {
-  ledger = new Ledger();
+  ledger = new LoadLedger();
   for (const n of [1, 2, 2]) ledger.add(op(n));
 });
 
@@ -47,7 +47,7 @@ test('a document that no op made is named', () => {
 });
 
 test('ops of one client that changed places are named, and those of two clients are free', () => {
-  const ordered = new Ledger();
+  const ordered = new LoadLedger();
   for (const [n, by] of [
     [1, 'a'],
     [2, 'a'],

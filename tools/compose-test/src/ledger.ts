@@ -28,7 +28,7 @@ export type View = ReadonlyMap<string, JsonValue | undefined>;
 export const documentKey = (kind: string, id: string) => `${kind} ${id}`;
 
 /** Everything that was accepted, to be held against the log and the view in the end. */
-export class Ledger {
+export class LoadLedger {
   readonly #streams = new Map<string, Map<string, Accepted>>();
   #size = 0;
 

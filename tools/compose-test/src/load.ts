@@ -1,7 +1,7 @@
 import { type FoldClient, type IngestClient, type RelayClient } from '@tidemark/libs-client';
 import { type Op, writeJson } from '@tidemark/wire';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Ledger } from './ledger.ts';
+import type { LoadLedger } from './ledger.ts';
 
 export interface Clients {
   readonly ingest: IngestClient;
@@ -11,7 +11,7 @@ export interface Clients {
 
 export interface LoadOptions {
   readonly clients: Clients;
-  readonly ledger: Ledger;
+  readonly ledger: LoadLedger;
   /** The number of events and ops that are to be accepted. With Infinity the load runs until {@link Load.enough}. */
   readonly count: number;
   /** Between two requests of a client; default: none. */

@@ -7,7 +7,7 @@ import { type Outside, addDemo, folded, intakeDone, readLog, readView } from './
 import { FRONT, frontFetch } from './front.ts';
 import type { ComposeHands, Step } from './hands.ts';
 import { type App, apps } from './images.ts';
-import { Ledger } from './ledger.ts';
+import { LoadLedger } from './ledger.ts';
 import { Load } from './load.ts';
 import { checkCalls, postCalls } from './partitioned-load.ts';
 import type { System } from './system.ts';
@@ -62,7 +62,7 @@ async function ready(url: string, signal: AbortSignal): Promise<void> {
 export async function underLoad(args: Arguments, system: System, step: Step, signal: AbortSignal): Promise<string[]> {
   const { events } = args;
   const outside = await fronts(system, signal);
-  const ledger = new Ledger();
+  const ledger = new LoadLedger();
   await addDemo(outside, ledger);
   if (ledger.size !== DEMO_RECORDS) throw new Error(`the demo left ${ledger.size} ops in the log, not ${DEMO_RECORDS}`);
   step(`posting, pushing and reading until ${events} events and ops are accepted`);

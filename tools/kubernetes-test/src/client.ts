@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type ServiceOptions, connectFold, connectIngest, connectRelay, worldOf } from '@tidemark/libs-client';
 import {
   FRONT,
-  Ledger,
+  LoadLedger,
   Load,
   type Outside,
   addDemo,
@@ -62,7 +62,7 @@ class Client {
   readonly #urls: Readonly<Record<'relay' | 'ingest' | 'fold', string>>;
   readonly #demo: Demo;
   readonly #recorder = new Recorder();
-  readonly #ledger = new Ledger();
+  readonly #ledger = new LoadLedger();
   readonly #stop = new AbortController();
   readonly #outside: Outside;
   readonly #load: Load;

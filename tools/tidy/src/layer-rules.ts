@@ -6,16 +6,23 @@ const FOLD_LAYERS = [
   ['index.ts', 'projection.ts'],
   ['operator'],
   ['worker', 'query', 'changes'],
-  ['project', 'read', 'move'],
+  ['apply', 'read', 'move'],
   ['epochs'],
   ['report.ts'],
+  ['ordered'],
   ['totals'],
   ['reducers', 'watermark'],
   ['projections'],
+  ['ordered/ordered-fold.ts'],
 ];
 
-const partOf = (file: string): string => file.split('/')[2] ?? '';
 const layerOf = (part: string): number => FOLD_LAYERS.findIndex((parts) => parts.includes(part));
+
+/** A file belongs to its folder, unless it has a layer of its own. */
+function partOf(file: string): string {
+  const inFold = file.split('/').slice(2);
+  return layerOf(inFold.join('/')) >= 0 ? inFold.join('/') : (inFold[0] ?? '');
+}
 
 /** A part of libs/fold imports only from lower layers. Types count too. */
 export function foldLayerRules(files: readonly SourceFile[]): Violation[] {

@@ -1,4 +1,4 @@
-import { announceErasure, announceRestore, erasuresOf, NO_TENANT } from '@tidemark/broker';
+import { announceErasure, announceIdReset, erasuresOf, NO_TENANT } from '@tidemark/broker';
 import { MemoryBroker } from '@tidemark/broker/testing';
 import { Fault } from '@tidemark/kernel';
 import { ManualTime } from '@tidemark/kernel/testing';
@@ -41,7 +41,7 @@ test('only the erasures that the broker lacks are announced, and only the first 
 
 test('nothing is announced once ingest has noticed the change of broker', async () => {
   const { broker, start, terms } = openSite();
-  await announceRestore(broker, { base: 1000n, atMs: 1, lostBy: NO_TENANT });
+  await announceIdReset(broker, { base: 1000n, atMs: 1, lostBy: NO_TENANT });
   await start();
   expect(await terms()).toEqual([0n, 0n, 0n]);
 });

@@ -11,7 +11,7 @@ const CUSTOMERS = 10;
 const EVENT_BYTES = 300;
 
 /** Makes the events, and keeps what the services have acknowledged. It knows nothing of their results. */
-export class Ledger {
+export class TrafficLedger {
   /** The month of all events. It has ended, so that it can be billed. */
   readonly month = new Date(Date.now() - 40 * 86_400_000).toISOString().slice(0, 7);
   readonly posted: Call[] = [];

@@ -6,7 +6,7 @@ import { root } from '@tidemark/tools-e2e/deployment';
 import { callsOf, cancel, every, type FaultProxy, throttle } from '@tidemark/tools-services';
 import type { Op } from '@tidemark/wire';
 import type { Account } from './account.ts';
-import { Ledger } from './ledger.ts';
+import { TrafficLedger } from './ledger.ts';
 import type { Report } from './report.ts';
 import type { Stack } from './stack.ts';
 import { CONTENDED, EVENTS, LOAD, Traffic, untilFullSecond } from './traffic.ts';
@@ -41,7 +41,7 @@ interface ScenarioOptions {
 /** The steps of the check. It ends at the first one that fails. */
 export class Scenario {
   readonly #options: ScenarioOptions;
-  readonly #ledger = new Ledger();
+  readonly #ledger = new TrafficLedger();
   readonly #traffic: Traffic;
 
   constructor(options: ScenarioOptions) {

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { hash } from 'node:crypto';
 import path from 'node:path';
-import { announceRestore } from '@tidemark/broker';
+import { announceIdReset } from '@tidemark/broker';
 import { connectEmbeddedBroker } from '@tidemark/broker/embedded';
 import { systemClock, systemRandom, systemSleeper } from '@tidemark/service-kit';
 import { programTests } from '@tidemark/tools-services/testing';
@@ -126,7 +126,7 @@ pythonTest('it refuses a missing token, a single partition and a limit', async (
 pythonTest('a loss in the queue fails the query until the caller names it', async ({ file }) => {
   await post('/v1/ingest?table=lost', CALL);
   const time = '2026-04-03T00:00:00.000Z';
-  await announceRestore(broker, { base: 1n, atMs: Date.parse(time), lostBy: '0' });
+  await announceIdReset(broker, { base: 1n, atMs: Date.parse(time), lostBy: '0' });
   expect(await query(file, 'lost')).toEqual(failure(`lost events before ${time}`));
   expect(await query(file, 'lost', ['--resent-loss', time])).toEqual(ONE_CALL);
 });

@@ -127,7 +127,7 @@ async function trial(views: Views, seed: number, queryCount: number) {
   for (const kind of isSplit ? ['t', 'events'] : []) {
     let [after, listed] = [null, 0];
     do {
-      const page = JSON.parse((await findDocuments(views, stream, kind, after, 7, [], worker.totals)).text);
+      const page = JSON.parse((await findDocuments(views, stream, kind, after, 7, [], worker.notices)).text);
       for (const { fields } of page.documents) listed += fields.body.count ?? 1;
       after = page.next;
     } while (after !== null);
@@ -219,7 +219,7 @@ async function trial(views: Views, seed: number, queryCount: number) {
     const documents: Views['documents'] = (of, kind, after, size) =>
       views.documents(of, kind, after, Math.min(size, pageMax));
     const ask = async (source: Views) => {
-      const queries = new Queries({ ...parts, totals: worker.totals, views: source });
+      const queries = new Queries({ ...parts, notices: worker.notices, views: source });
       const { text, warning } = await queries.run({ stream, name: 't', parameters, claimOf: claim && (() => claim) });
       return { ...withDigits(text), warning, groups_read: undefined };
     };

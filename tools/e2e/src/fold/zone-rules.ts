@@ -61,8 +61,8 @@ async function checkOn(views: Views): Promise<void> {
   for (const [offset, oldRules] of Object.entries(OLD_RULES))
     for (const [layout, totals] of Object.entries(LAYOUTS)) {
       const stream = `${offset}_${layout}.events`;
-      const notices = (await foldAcrossUpdate(views, stream, totals, oldRules)).totals;
-      const queries = new Queries({ views, totals: notices });
+      const { notices } = await foldAcrossUpdate(views, stream, totals, oldRules);
+      const queries = new Queries({ views, notices });
       for (const [parameters, rows] of CASES) {
         const { text } = await queries.run({ stream, name: 'usage', parameters });
         const request = { stream, parameters };

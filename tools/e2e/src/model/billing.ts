@@ -20,7 +20,7 @@ import type { Deployment } from '../testing/deployment.ts';
 import { SERVICES } from '../testing/fixture.ts';
 import { ACTIONS, type Action, type Pick } from './actions.ts';
 import * as rules from './ledger.ts';
-import { CUSTOMERS, type Filter, type Flaw, type Ledger, type Usage, addRecord, currentPeriod } from './ledger.ts';
+import { CUSTOMERS, type Filter, type Flaw, type UsageLedger, type Usage, addRecord, currentPeriod } from './ledger.ts';
 import { bill, buildFreeRecord, reviseMeter, runInvoice, send, settle, writeMeter } from './meter.ts';
 import { type Model, STORES } from './model.ts';
 
@@ -28,9 +28,9 @@ const FILTERS: readonly Filter[] = [null, ['acme'], ['acme', 'globex'], ['globex
 
 const hasRecords = ({ ledger }: Model): boolean => ledger.records.length > 0;
 const hasInvoice = ({ ledger }: Model): boolean => currentPeriod(ledger) > 0;
-const keptOf = ({ records }: Ledger): Usage[] => records.filter(({ fate }) => fate === 'kept');
+const keptOf = ({ records }: UsageLedger): Usage[] => records.filter(({ fate }) => fate === 'kept');
 const isStored = ({ flaw }: Usage): boolean => flaw !== 'reused id' && flaw !== 'amount as text';
-const customersOf = ({ filter }: Ledger): readonly string[] => filter ?? CUSTOMERS;
+const customersOf = ({ filter }: UsageLedger): readonly string[] => filter ?? CUSTOMERS;
 
 /** Two times in three, an invoice follows the action. */
 function thenBilled(action: Action): Action {

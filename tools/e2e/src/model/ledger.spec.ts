@@ -1,10 +1,10 @@
 import * as rules from './ledger.ts';
-import { type Ledger, type Row, type Usage, addInvoice, addRecord, newLedger } from './ledger.ts';
+import { type UsageLedger, type Row, type Usage, addInvoice, addRecord, newLedger } from './ledger.ts';
 
 const rowOf = ({ period, customer, digit }: Usage): Row => ({ period, customer, amount: 10n ** BigInt(digit) });
 
 /** A ledger with one sound record, and the row that bills it. */
-function begin(): { ledger: Ledger; row: Row } {
+function begin(): { ledger: UsageLedger; row: Row } {
   const ledger = newLedger();
   return { ledger, row: rowOf(addRecord(ledger, { customer: 'acme' })) };
 }

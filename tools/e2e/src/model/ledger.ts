@@ -42,7 +42,7 @@ export interface Usage {
   isDismissed: boolean;
 }
 
-export interface Ledger {
+export interface UsageLedger {
   readonly records: Usage[];
   /** The filter of each saved invoice. Its index is the invoice's period. */
   readonly filters: Filter[];
@@ -64,7 +64,7 @@ export interface Row {
   readonly amount: bigint;
 }
 
-export function newLedger(): Ledger {
+export function newLedger(): UsageLedger {
   return {
     records: [],
     filters: [],
@@ -77,12 +77,12 @@ export function newLedger(): Ledger {
 }
 
 /** The period of the next invoice. */
-export const currentPeriod = ({ filters }: Ledger): number => filters.length;
+export const currentPeriod = ({ filters }: UsageLedger): number => filters.length;
 
 export const selects = (filter: Filter, customer: string | null): boolean =>
   filter === null || (customer !== null && filter.includes(customer));
 
-export function addRecord(ledger: Ledger, fields: Partial<Usage> & Pick<Usage, 'customer'>): Usage {
+export function addRecord(ledger: UsageLedger, fields: Partial<Usage> & Pick<Usage, 'customer'>): Usage {
   const digit = ledger.records.length;
   const record: Usage = {
     digit,
@@ -100,29 +100,29 @@ export function addRecord(ledger: Ledger, fields: Partial<Usage> & Pick<Usage, '
   return record;
 }
 
-export function backUp({ records }: Ledger): void {
+export function backUp({ records }: UsageLedger): void {
   for (const record of records) record.isBackedUp = record.fate !== 'lost';
 }
 
-export function restore({ records, incidents }: Ledger): void {
+export function restore({ records, incidents }: UsageLedger): void {
   incidents.push('a restore');
   for (const record of records) if (record.fate === 'kept' && !record.isBackedUp) record.fate = 'lost';
 }
 
 /** Returns the lost records. Once they are sent again, no earlier failure excuses them. */
-export function resendLost(ledger: Ledger): Usage[] {
+export function resendLost(ledger: UsageLedger): Usage[] {
   const lost = ledger.records.filter((record) => record.fate === 'lost');
   for (const record of lost) Object.assign(record, { fate: 'kept', isExcused: false, isDismissed: false });
   return lost;
 }
 
-export function erase({ records, incidents }: Ledger): void {
+export function erase({ records, incidents }: UsageLedger): void {
   incidents.push('an erasure');
   for (const record of records) record.fate = 'erased';
 }
 
 /** Rule 2: the next invoice may fail only if this list has an entry. */
-export function findMishaps(ledger: Ledger): string[] {
+export function findMishaps(ledger: UsageLedger): string[] {
   const { records, incidents } = ledger;
   const flawed = records.filter((record) => isFlawed(ledger, record) && hasComeUp(ledger, record));
   const unreviewed = flawed.filter(({ isExcused }) => !isExcused);
@@ -136,7 +136,7 @@ export function findMishaps(ledger: Ledger): string[] {
  * The least that the counts of a failure must add up to, so that one mishap cannot hide behind another. Each flawed
  * record counts. What restores have lost counts once, and so do what filters leave out and a month of renamed fields.
  */
-export function countTroubles(ledger: Ledger): number {
+export function countTroubles(ledger: UsageLedger): number {
   const troubles = findTroubled(ledger).map((record) => {
     if (record.fate === 'lost') return 'lost';
     if (isLeftOut(ledger, record)) return 'left out';
@@ -146,13 +146,13 @@ export function countTroubles(ledger: Ledger): number {
 }
 
 /** Rule 3: the records that the next invoice must bill if the operator follows its advice. */
-export function findRecoverable(ledger: Ledger): Usage[] {
+export function findRecoverable(ledger: UsageLedger): Usage[] {
   const reusing = findTroubled(ledger).filter(({ flaw, fate }) => flaw === 'reused id' && fate === 'kept');
   return reusing.filter((record) => !isLeftOut(ledger, record));
 }
 
 /** The operator accepts a failure of the next invoice. That excuses neither a sound record nor a later one. */
-export function acceptFailure(ledger: Ledger): void {
+export function acceptFailure(ledger: UsageLedger): void {
   for (const record of ledger.records) {
     const isInTrouble = isLeftOut(ledger, record) || (record.flaw !== null && hasComeUp(ledger, record));
     if (isInTrouble || record.fate === 'lost') record.isExcused = true;
@@ -160,7 +160,7 @@ export function acceptFailure(ledger: Ledger): void {
 }
 
 /** Rule 1: adds the rows of the next invoice, and returns what is then wrong with the invoices. */
-export function addInvoice(ledger: Ledger, rows: readonly Row[], recovered: readonly Usage[] = []): string[] {
+export function addInvoice(ledger: UsageLedger, rows: readonly Row[], recovered: readonly Usage[] = []): string[] {
   const { records, sums } = ledger;
   for (const row of rows) sums.set(groupOf(row), (sums.get(groupOf(row)) ?? 0n) + row.amount);
 
@@ -196,51 +196,51 @@ function describe(record: Usage): string {
   return `the record with the amount 1e${record.digit} (${details.join(', ')})`;
 }
 
-const isFree = ({ hasFreeTier }: Ledger, { customer }: Usage): boolean => hasFreeTier && customer === null;
-const isFlawed = (ledger: Ledger, record: Usage): boolean => record.flaw !== null && !isFree(ledger, record);
-const isOpen = ({ closedBefore }: Ledger, { period }: Usage): boolean => period >= closedBefore;
+const isFree = ({ hasFreeTier }: UsageLedger, { customer }: Usage): boolean => hasFreeTier && customer === null;
+const isFlawed = (ledger: UsageLedger, record: Usage): boolean => record.flaw !== null && !isFree(ledger, record);
+const isOpen = ({ closedBefore }: UsageLedger, { period }: Usage): boolean => period >= closedBefore;
 
 /** Whether the next invoice is that of the record's period, or a later one. */
-const hasComeUp = (ledger: Ledger, { period }: Usage): boolean => period <= currentPeriod(ledger);
+const hasComeUp = (ledger: UsageLedger, { period }: Usage): boolean => period <= currentPeriod(ledger);
 
-function hasNewFilter({ filters, filter }: Ledger): boolean {
+function hasNewFilter({ filters, filter }: UsageLedger): boolean {
   return filters.length > 0 && String(filters.at(-1)) !== String(filter);
 }
 
 /** Whether somebody must pay for the record. A restore does not change that. */
-function isOwed(ledger: Ledger, record: Usage): boolean {
+function isOwed(ledger: UsageLedger, record: Usage): boolean {
   const isWithdrawn = record.fate === 'voided' || record.fate === 'erased';
   return record.isBillable && !isWithdrawn && isOpen(ledger, record) && !isFree(ledger, record);
 }
 
-const filterOf = ({ filters, filter }: Ledger, period: number): Filter =>
+const filterOf = ({ filters, filter }: UsageLedger, period: number): Filter =>
   period < filters.length ? (filters[period] ?? null) : filter;
 
 /**
  * Whether the record is owed by a customer of this folder: one that the invoice before the record's period selected, or
  * any later one. A record without a customer could be anybody's.
  */
-function isDue(ledger: Ledger, record: Usage): boolean {
+function isDue(ledger: UsageLedger, record: Usage): boolean {
   if (!isOwed(ledger, record) || !hasComeUp(ledger, record)) return false;
   const { customer, period } = record;
   const filters = [...ledger.filters, ledger.filter].slice(Math.max(0, period - 1));
   return customer === null || filters.some((filter) => selects(filter, customer));
 }
 
-function isLeftOut(ledger: Ledger, record: Usage): boolean {
+function isLeftOut(ledger: UsageLedger, record: Usage): boolean {
   const { customer, period } = record;
   return isDue(ledger, record) && customer !== null && !selects(filterOf(ledger, period), customer);
 }
 
 /** The records for which the next invoice must fail, because it cannot bill them. */
-function findTroubled(ledger: Ledger): Usage[] {
+function findTroubled(ledger: UsageLedger): Usage[] {
   return ledger.records.filter((record) => {
     const isInTrouble = record.flaw !== null || record.fate === 'lost' || isLeftOut(ledger, record);
     return isInTrouble && isDue(ledger, record) && !record.isExcused;
   });
 }
 
-function isForbidden(ledger: Ledger, record: Usage): boolean {
+function isForbidden(ledger: UsageLedger, record: Usage): boolean {
   const { isBillable, fate, customer, period } = record;
   if (!isBillable || !hasComeUp(ledger, record) || !selects(filterOf(ledger, period), customer)) return true;
   return isOpen(ledger, record) && fate !== 'kept';

@@ -4,7 +4,7 @@ import { findRejectsCommand } from '../testing/advice.ts';
 import { type Deployment, untilPasses } from '../testing/deployment.ts';
 import { same } from './check.ts';
 import * as rules from './ledger.ts';
-import type { Flaw, Ledger, Row, Usage } from './ledger.ts';
+import type { Flaw, UsageLedger, Row, Usage } from './ledger.ts';
 import type { Meter, Model } from './model.ts';
 
 const { rawJSON } = JSON as unknown as { rawJSON(text: string): unknown };
@@ -151,7 +151,7 @@ function readSuggestion({ code, stderr }: { code: number; stderr: string }): str
 }
 
 /** Imports what the command prints, without a review. Only the records that the schema would refuse are left out. */
-async function recoverRejects({ records }: Ledger, site: Deployment, command: readonly string[]): Promise<void> {
+async function recoverRejects({ records }: UsageLedger, site: Deployment, command: readonly string[]): Promise<void> {
   const { code, stdout: printed, stderr } = await site.run(...command);
   assert.ok(
     code === 0 || /^left out \d+ rejects? of refused requests.*\nthe others were printed/m.test(stderr),
@@ -165,7 +165,11 @@ async function recoverRejects({ records }: Ledger, site: Deployment, command: re
   await site.tidemark('ingest', 'recovered.ndjson', '--table', 'meter');
 }
 
-export function runInvoice(ledger: Ledger, site: Deployment, accept: string | null): ReturnType<Deployment['run']> {
+export function runInvoice(
+  ledger: UsageLedger,
+  site: Deployment,
+  accept: string | null,
+): ReturnType<Deployment['run']> {
   const { filter, closedBefore } = ledger;
   const period = rules.currentPeriod(ledger);
   const args = ['invoice', 'meter', 'usage', 'invoices', '--by=customer', `--month=${monthOf(period)}`, '--csv'];

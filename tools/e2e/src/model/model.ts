@@ -1,6 +1,6 @@
 // What a user may expect, as plain data. It imports nothing of the product, so it cannot share a mistake with it.
 import { hash } from 'node:crypto';
-import { type Ledger, newLedger } from './ledger.ts';
+import { type UsageLedger, newLedger } from './ledger.ts';
 
 export const STORES = ['sqlite', 'postgres', 'dynamodb'] as const;
 export type Store = (typeof STORES)[number];
@@ -131,7 +131,7 @@ export interface Model extends Stored {
   backup: Stored | null;
   serial: number;
   readonly meter: Meter;
-  readonly ledger: Ledger;
+  readonly ledger: UsageLedger;
 }
 
 const emptyStream = (erasures = 0): Stream => ({ entries: [], archived: 0, deleted: 0, erasures });

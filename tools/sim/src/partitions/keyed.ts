@@ -73,14 +73,14 @@ export async function* keyedViolations(
       pageOpsMax: 5,
     });
     void worker.run(new AbortController().signal);
-    return { ...parts, totals: worker.totals, waitFor: worker.waitFor.bind(worker) };
+    return { ...parts, notices: worker.notices, waitFor: worker.waitFor.bind(worker) };
   });
   await waitForHeads(reader!, streams, WAIT_MS);
   for (const [customer, calls] of Map.groupBy(acknowledged, (call) => call.customer)) {
     const inLog = logged.map((all) => all.filter((call) => call.customer === customer)).filter(({ length }) => length);
     if (!isDeepStrictEqual(inLog, [calls]))
       yield `PAR-9: no stream has just the events of customer ${customer}, in order`;
-    const found = await findDocument(views, TABLE, SERIALS.kind, String(customer), reader!.totals).catch(() => null);
+    const found = await findDocument(views, TABLE, SERIALS.kind, String(customer), reader!.notices).catch(() => null);
     const serials = calls.map(({ serial }) => serial);
     if (!isDeepStrictEqual(found && JSON.parse(found.text).fields.body, serials))
       yield `PAR-10: the state of customer ${customer} is wrong or refused`;

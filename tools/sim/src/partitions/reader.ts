@@ -61,7 +61,7 @@ export async function* misreads(
   const list = async (kind: string, where: Where): Promise<Listed[]> => {
     const read = overriding(views, mutant.documents ? { documents: mutant.documents(views, streams, where) } : {});
     for (let all: Listed[] = [], after: string | null = null; ;) {
-      const page = JSON.parse((await findDocuments(read, TABLE, kind, after, PAGE, where, worker.totals)).text);
+      const page = JSON.parse((await findDocuments(read, TABLE, kind, after, PAGE, where, worker.notices)).text);
       all.push(...page.documents);
       if ((after = page.next as string | null) === null) return all;
     }

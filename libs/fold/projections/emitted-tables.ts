@@ -1,6 +1,13 @@
 import { hash } from 'node:crypto';
 import { type Clock, Fault, LruMap } from '@tidemark/kernel';
-import { Erased, type Layouts, type OpStore, readEmittedEnd, readEmittedList, sumErasures } from '@tidemark/op-store';
+import {
+  ErasedMeanwhile,
+  type Layouts,
+  type OpStore,
+  readEmittedEnd,
+  readEmittedList,
+  sumErasures,
+} from '@tidemark/op-store';
 import type { StoredMark } from '@tidemark/views';
 import {
   emittedListName,
@@ -75,7 +82,7 @@ export class EmittedTables {
         await log.append(emittedStreamOf(source, kind), ops.slice(at, at + APPEND_OPS_MAX));
     } catch (thrown) {
       this.#seen.delete(name);
-      throw thrown instanceof Erased ? new Fault('unavailable', 'that table has just been erased') : thrown;
+      throw thrown instanceof ErasedMeanwhile ? new Fault('unavailable', 'that table has just been erased') : thrown;
     }
   }
 

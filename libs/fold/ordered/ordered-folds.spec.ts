@@ -23,7 +23,7 @@ import {
   shownTotals,
 } from '../testing/totals.ts';
 import { repairView, wrongDocuments } from '../operator/verify-view.ts';
-import { Total } from './total.ts';
+import { Total } from '../totals/total.ts';
 
 const S = '0.events';
 const KIND = PER_CUSTOMER.name;
@@ -293,7 +293,7 @@ describe('ops that take effect below the watermark', () => {
     const worker = workerWith();
     await ride(rig, S, 3).then(() => rest(worker));
     await expectRides([1, 3]);
-    expect(await worker.totals.warningOf(await TableMarks.read(rig.views, [S]), KIND, [], true)).toMatch(
+    expect(await worker.notices.warningOf(await TableMarks.read(rig.views, [S]), KIND, [], true)).toMatch(
       /^the op with seq 2 cannot be read/,
     );
     Object.assign(rig.opLog.streams.get(S)!.ops[1]!.op, { extra: '{}' });

@@ -2,13 +2,13 @@ import { Fault } from '@tidemark/kernel';
 import type { ReadPage } from '@tidemark/op-store';
 import type { StoredMark, WatermarkState } from '@tidemark/views';
 import { SearchPending } from '../epochs/row-searches.ts';
-import { HoleProjector, OPS_REMOVED, PAGE_BYTES_MAX, type FoldStep } from './holes.ts';
+import { HoleApplier, OPS_REMOVED, PAGE_BYTES_MAX, type FoldStep } from './holes.ts';
 import { PageRun, type PageRunOptions, type PausedRuns } from './page-run.ts';
 import { raiseFloor } from '../watermark/watermark.ts';
 import { canResume } from '../epochs/epoch-step.ts';
 import { NO_PROJECTIONS, type Projections } from '../projections/projections.ts';
 
-export interface EpochProjectorOptions extends PageRunOptions {
+export interface EpochApplierOptions extends PageRunOptions {
   readonly paused: PausedRuns;
   readonly projections?: Projections | undefined;
   /** Called after each page; lets other work of the process run. */
@@ -48,25 +48,25 @@ export interface EpochProgress {
  *     read the log ─▶ reduce ─▶ apply the changes, park what cannot be folded ─▶ save the mark
  *
  * While nothing is missing, a step is one page, or with totals a PageRun of several. A page crosses a missing seq only
- * if it is proved burned, so its end is the new mark. Otherwise HoleProjector folds what is there above the missing
+ * if it is proved burned, so its end is the new mark. Otherwise HoleApplier folds what is there above the missing
  * seq, and the mark waits. A crash between two steps leaves changes above the mark; they are applied again without
  * effect.
  */
-export class EpochProjector {
-  readonly #options: EpochProjectorOptions;
-  readonly #holes: HoleProjector;
+export class EpochApplier {
+  readonly #options: EpochApplierOptions;
+  readonly #holes: HoleApplier;
 
-  constructor(options: EpochProjectorOptions) {
+  constructor(options: EpochApplierOptions) {
     this.#options = options;
-    this.#holes = new HoleProjector(options);
+    this.#holes = new HoleApplier(options);
   }
 
   /** Throws what the stores throw; the next turn continues at the mark that was saved last. */
   async advance(stream: string, from: StoredMark, turn: EpochTurn): Promise<EpochProgress> {
-    const { opStore, totals, projections = NO_PROJECTIONS } = this.#options;
+    const { opStore, folds, projections = NO_PROJECTIONS } = this.#options;
     const progress = await this.#advance(stream, from, turn);
     const { kind, mark } = progress;
-    if (kind === 'retired' || !canResume(mark, projections) || totals.isHeld(stream, mark)) return progress;
+    if (kind === 'retired' || !canResume(mark, projections) || folds.isHeld(stream, mark)) return progress;
     // No change will name the stream for the sake of paused projections.
     return (await opStore.floor(stream)) <= mark.notes!.pausedAt! ? { ...progress, kind: 'more' } : progress;
   }
@@ -157,7 +157,7 @@ export class EpochProjector {
       const page = await opStore.read(stream, after, turn.pageOpsMax ?? pageOpsMax, PAGE_BYTES_MAX);
       return page.next > after ? page : null;
     } catch (thrown) {
-      // HoleProjector reads op by op: it finds the unreadable one and parks it.
+      // HoleApplier reads op by op: it finds the unreadable one and parks it.
       if (thrown instanceof Fault && thrown.code === 'corrupt') return null;
       throw thrown;
     }

@@ -1,19 +1,19 @@
 import type { BatchSize, Logger } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
 import type { SeqRange, StoredMark } from '@tidemark/views';
-import type { EpochProjector } from './epoch-projector.ts';
-import type { HoleProjector } from './holes.ts';
+import type { EpochApplier } from './epoch-applier.ts';
+import type { HoleApplier } from './holes.ts';
 import type { Rebuilds } from '../epochs/rebuilds.ts';
 import { canResume } from '../epochs/epoch-step.ts';
 import { hasProjections } from '../projections/projections.ts';
 import type { StreamRevisions } from '../totals/revisions.ts';
 
-export interface BuildProjectorOptions {
+export interface BuildApplierOptions {
   readonly opStore: OpStore;
   readonly rebuilds: Rebuilds;
   readonly wanted: StreamRevisions;
-  readonly epochs: EpochProjector;
-  readonly holes: HoleProjector;
+  readonly epochs: EpochApplier;
+  readonly holes: HoleApplier;
   readonly pageSize: BatchSize;
   readonly log: Pick<Logger, 'warn'>;
 }
@@ -35,12 +35,12 @@ const PAGES_PER_TURN = 4;
  * everything that the shown one has (FLD-7). Readers see the old epoch until then, and all of the new one afterwards.
  * Workers with the same code share the work through the build's mark.
  */
-export class BuildProjector {
-  readonly #options: BuildProjectorOptions;
+export class BuildApplier {
+  readonly #options: BuildApplierOptions;
   /** Streams whose build has a turn now. A second turn at the same time would do the same work. */
   readonly #busy = new Set<string>();
 
-  constructor(options: BuildProjectorOptions) {
+  constructor(options: BuildApplierOptions) {
     this.#options = options;
   }
 

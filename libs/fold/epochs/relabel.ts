@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { projectedKinds } from '../projections/projections.ts';
 import { hasOtherRules, withOnlyDigests } from '../reducers/edits.ts';
 import { ANY_DOMAIN, type Reducer, ownsKind } from '../reducers/reducer.ts';
-import { type StreamRevisions, hasReducersOf, isOfLaterRelease, revisionOf } from './revisions.ts';
+import { type StreamRevisions, hasReducersOf, isOfLaterRelease, revisionOf } from '../totals/revisions.ts';
 
 export type Label = Pick<StoredMark, 'revisions'> & { readonly notes: MarkNotes | undefined };
 

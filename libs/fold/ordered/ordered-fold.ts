@@ -21,3 +21,9 @@ export interface OrderedFold<Group extends Slot = Slot, Event = never, Placed = 
   /** An estimate of the memory that the group takes. */
   bytesOf(group: Group): number;
 }
+
+/** The one field of the document of a group or a state. */
+export const BODY = 'body';
+
+/** A part of a text keeps the whole text in memory, and groups are kept long after their records. */
+export const ownCopy = (text: string): string => Buffer.from(text).toString();

@@ -6,7 +6,7 @@ import { IngestStores } from './stores.module.ts';
 
 /** Tells which queue this process writes to, so that an invoice can compare it with the relay's. */
 @Controller('v1/queues')
-export class QueuesController {
+export class QueuePositionController {
   constructor(private readonly stores: IngestStores) {}
 
   @Get(':tenant')

@@ -12,12 +12,12 @@ import {
   type ReducerRevisions,
 } from '@tidemark/views';
 import { isDeepStrictEqual } from 'node:util';
-import { BuildProjector, type BuildProgress } from './build-projector.ts';
-import { EpochProjector, type EpochTurn } from './epoch-projector.ts';
-import { HoleProjector, type StepCounts, someSkipped } from './holes.ts';
+import { BuildApplier, type BuildProgress } from './build-applier.ts';
+import { EpochApplier, type EpochTurn } from './epoch-applier.ts';
+import { HoleApplier, type StepCounts, someSkipped } from './holes.ts';
 import { withDomains } from '../epochs/mark-notes.ts';
 import { MarkSaver } from '../epochs/mark-saver.ts';
-import { OpProjector } from './op-projector.ts';
+import { OpApplier } from './op-applier.ts';
 import { PausedRuns } from './page-run.ts';
 import { isOutdated } from '../epochs/epoch-step.ts';
 import { type ComparedMark, compareWithLog } from '../epochs/lost-commits.ts';
@@ -29,15 +29,15 @@ import type { FoldTimelines } from '../epochs/restores.ts';
 import { RowSearches } from '../epochs/row-searches.ts';
 import { without } from '../watermark/seq-ranges.ts';
 import { type StreamRevisions, hasReducersOf } from '../totals/revisions.ts';
-import type { Emitter } from '../totals/emitter.ts';
-import { withCodeOf } from '../totals/relabel.ts';
+import type { Emitter } from '../projections/emitter.ts';
+import { withCodeOf } from '../epochs/relabel.ts';
 import { totalsOf } from '../totals/epoch-totals.ts';
-import { TotalsProjector } from '../totals/totals-projector.ts';
+import { OrderedFolds } from '../ordered/ordered-folds.ts';
 import { emptyWatermark } from '../watermark/watermark.ts';
 import type { Projections } from '../projections/projections.ts';
 import { isEdited, isMixed } from '../reducers/edits.ts';
 
-export interface StreamProjectorOptions extends Pick<RebuildsOptions, 'partitions'> {
+export interface StreamApplierOptions extends Pick<RebuildsOptions, 'partitions'> {
   readonly opStore: OpStore;
   readonly timelines?: FoldTimelines | undefined;
   readonly views: Views;
@@ -118,17 +118,17 @@ const FIRST_CHECK_MS = 1000;
  * Folds one stream: into the shown epoch if it was folded with this worker's code, otherwise into a new epoch next to
  * it.
  */
-export class StreamProjector {
+export class StreamApplier {
   readonly rebuilds: Rebuilds;
-  readonly #options: StreamProjectorOptions;
+  readonly #options: StreamApplierOptions;
   /** The streams folded last, so that a busy stream's mark is not read for every change. */
   #recent = new LruMap<string, RecentStream>(RECENT_MAX);
-  readonly #shown: EpochProjector;
+  readonly #shown: EpochApplier;
   /** Folds a shown epoch that was folded without the reducer of undeclared domains, as by 0.1.0. */
-  readonly #declaredOnly: EpochProjector;
-  readonly #holes: HoleProjector;
-  readonly #builds: BuildProjector;
-  readonly #totals: TotalsProjector;
+  readonly #declaredOnly: EpochApplier;
+  readonly #holes: HoleApplier;
+  readonly #builds: BuildApplier;
+  readonly #folds: OrderedFolds;
   readonly #paused: PausedRuns;
   readonly #pageSize: BatchSize;
   /** Streams already logged as left to other workers. */
@@ -137,42 +137,42 @@ export class StreamProjector {
   readonly #loggedDeleted = new LruMap<string, number>(RECENT_MAX);
   readonly #refused = new Set<string>();
 
-  constructor(options: StreamProjectorOptions) {
+  constructor(options: StreamApplierOptions) {
     this.#options = options;
     this.#pageSize = new BatchSize(options.clock, options.pageOpsMax, options.backlogPageOpsMax);
     const { metrics } = options;
     this.rebuilds = new Rebuilds(options);
-    const totals = new TotalsProjector(options);
-    this.#totals = totals;
-    const shownSaver = new MarkSaver({ ...options, totals });
-    const paused = new PausedRuns({ ...options, totals, saver: shownSaver });
+    const folds = new OrderedFolds(options);
+    this.#folds = folds;
+    const shownSaver = new MarkSaver({ ...options, folds });
+    const paused = new PausedRuns({ ...options, folds, saver: shownSaver });
     this.#paused = paused;
-    const projectorOptions = {
+    const applierOptions = {
       ...options,
-      totals,
+      folds,
       paused,
       rebuilds: this.rebuilds,
       searches: new RowSearches(options.views, options.log),
-      ops: new OpProjector({ ...options, saver: shownSaver }),
+      ops: new OpApplier({ ...options, saver: shownSaver }),
       saver: shownSaver,
       count: countsOf(metrics),
     };
-    this.#shown = new EpochProjector(projectorOptions);
+    this.#shown = new EpochApplier(applierOptions);
     const reducers = options.reducers.without(ANY_DOMAIN);
-    this.#declaredOnly = new EpochProjector({
-      ...projectorOptions,
-      ops: new OpProjector({ ...options, reducers, saver: shownSaver }),
+    this.#declaredOnly = new EpochApplier({
+      ...applierOptions,
+      ops: new OpApplier({ ...options, reducers, saver: shownSaver }),
     });
-    this.#holes = new HoleProjector(projectorOptions);
-    const saver = new MarkSaver({ ...options, totals, metrics: { conflict: () => metrics.conflict() }, onSaved() {} });
+    this.#holes = new HoleApplier(applierOptions);
+    const saver = new MarkSaver({ ...options, folds, metrics: { conflict: () => metrics.conflict() }, onSaved() {} });
     const replay = {
-      ...projectorOptions,
+      ...applierOptions,
       saver,
-      ops: new OpProjector({ ...options, saver }),
+      ops: new OpApplier({ ...options, saver }),
       count: replayCountsOf(metrics),
     };
-    const [epochs, holes] = [new EpochProjector(replay), new HoleProjector(replay)];
-    this.#builds = new BuildProjector({ ...projectorOptions, epochs, holes, pageSize: this.#pageSize });
+    const [epochs, holes] = [new EpochApplier(replay), new HoleApplier(replay)];
+    this.#builds = new BuildApplier({ ...applierOptions, epochs, holes, pageSize: this.#pageSize });
   }
 
   /** Runs one turn. It throws what the stores throw, and the next turn continues at the last saved mark. */
@@ -198,7 +198,7 @@ export class StreamProjector {
     const progress = isLeftForGood ? null : await this.#rebuild(stream, mark, turn, due);
     if (progress !== null) return isServed ? { ...progress, kind: 'served' } : progress;
     // Each of two workers may run the shown epoch, and want to replace it.
-    if (step.kind !== 'leave' && this.#projectorOf(mark) === this.#shown && wanted.code.runs(mark))
+    if (step.kind !== 'leave' && this.#applierOf(mark) === this.#shown && wanted.code.runs(mark))
       return this.#foldShown(stream, recent, turn, due);
     // A sweep begins when the workers that keep the epoch have gone.
     if (wanted.code.isKept(mark)) return { kind: 'served', mark, ops: 0, reason: '' };
@@ -220,7 +220,7 @@ export class StreamProjector {
    */
   forgetMarks(): void {
     this.#recent = new LruMap(RECENT_MAX);
-    this.#totals.forget();
+    this.#folds.forget();
     this.#paused.clear();
   }
 
@@ -405,9 +405,9 @@ export class StreamProjector {
     Object.assign(due, afterSwitch, { build: true });
     // Readers need not wait for a long build. One that has reached the head is not outrun, so that it can be switched
     // to.
-    const projector = kind === 'more' || kind === 'waiting' ? this.#projectorOf(mark) : null;
-    if (projector !== null) {
-      const shown = await projector.advance(stream, mark, { ...turn, pagesMax: PAGES_PER_TURN });
+    const applier = kind === 'more' || kind === 'waiting' ? this.#applierOf(mark) : null;
+    if (applier !== null) {
+      const shown = await applier.advance(stream, mark, { ...turn, pagesMax: PAGES_PER_TURN });
       const isHeld = kind === 'waiting' && shown.kind === 'held';
       const reason = isHeld ? `seq ${shown.mark.watermark.foldedThrough + 1n} is missing, and may still arrive` : '';
       return { kind: isHeld ? 'held' : 'more', mark: shown.mark, ops: ops + shown.ops, reason };
@@ -431,7 +431,7 @@ export class StreamProjector {
    * What can continue an outdated epoch: one that differs only in its totals or projections, or lacks only the reducer
    * of undeclared domains.
    */
-  #projectorOf(mark: StoredMark): EpochProjector | null {
+  #applierOf(mark: StoredMark): EpochApplier | null {
     const { revisions } = mark;
     if (this.#options.wanted.code.leaves(mark)) return null;
     // Totals must go on. Without them, it is better to keep the earlier documents readable.

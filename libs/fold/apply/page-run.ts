@@ -5,11 +5,11 @@ import { traceparentsOf } from '@tidemark/wire';
 import { type FoldStep, type ProjectionStepOptions, passMissing } from './holes.ts';
 import type { EmptySeqs, Uncovered } from '../epochs/mark-notes.ts';
 import { runsOf, without } from '../watermark/seq-ranges.ts';
-import type { Counting, TotalsProjector } from '../totals/totals-projector.ts';
+import type { Counting, OrderedFolds } from '../ordered/ordered-folds.ts';
 import { coverAll, unknownOf, withFloor } from '../watermark/watermark.ts';
 
 export interface PageRunOptions extends ProjectionStepOptions {
-  readonly totals: TotalsProjector;
+  readonly folds: OrderedFolds;
   readonly tracer: Tracer;
 }
 
@@ -70,7 +70,7 @@ export class PageRun {
   }
 
   async add(page: ReadPage): Promise<void> {
-    const { clock, count, saver, totals, tracer } = this.#options;
+    const { clock, count, saver, folds, tracer } = this.#options;
     const [stream, watermark] = [this.#stream, this.#watermark];
     const ops = unknownOf(watermark, page.ops);
     const traces = traceparentsOf(ops.map(({ op }) => op));
@@ -80,7 +80,7 @@ export class PageRun {
     const absent = without(without([range], present), watermark.ahead);
     const missing = await passMissing(this.#options, stream, { ...this.mark, watermark }, absent);
     this.#counting ??= await saver.beginCounting(stream, this.mark);
-    if (this.#counting !== null) await totals.add(this.#counting, page.ops, page.next);
+    if (this.#counting !== null) await folds.add(this.#counting, page.ops, page.next);
     this.#watermark = withFloor(coverAll(watermark, [range, ...missing.jumps], clock.now()), missing.floor);
     this.#ops += ops.length;
     this.#uncovered.push(...counts.uncovered);
@@ -111,11 +111,11 @@ export class PageRun {
   }
 
   #gainsByWaiting(): boolean {
-    const { clock, totals } = this.#options;
+    const { clock, folds } = this.#options;
     const [counting, { foldedThrough }] = [this.#counting, this.#watermark];
     // Where the watermark has jumped over ranges that were folded ahead, the totals first have to catch up.
     if (counting?.through !== foldedThrough || foldedThrough >= this.#head) return false;
-    const isLong = clock.monotonic() - this.beganAtMs >= RUN_MS || this.bytes > totals.bytesMax;
+    const isLong = clock.monotonic() - this.beganAtMs >= RUN_MS || this.bytes > folds.bytesMax;
     const { groups, unwritten } = counting.tally;
     return !isLong && this.#ops < OPS_PER_WRITE * unwritten && this.#ops < GROWTH * (groups.ops - this.#ops);
   }
@@ -123,16 +123,16 @@ export class PageRun {
 
 /** Runs that go on in the next turn of their epoch, so that other streams need not wait for their end. */
 export class PausedRuns {
-  readonly #options: Pick<PageRunOptions, 'clock' | 'saver' | 'totals'>;
+  readonly #options: Pick<PageRunOptions, 'clock' | 'saver' | 'folds'>;
   readonly #runs = new Map<string, PageRun>();
 
-  constructor(options: Pick<PageRunOptions, 'clock' | 'saver' | 'totals'>) {
+  constructor(options: Pick<PageRunOptions, 'clock' | 'saver' | 'folds'>) {
     this.#options = options;
   }
 
   /** False if there is no memory for it, and it has to end now. */
   pause(stream: string, run: PageRun): boolean {
-    const { clock, totals } = this.#options;
+    const { clock, folds } = this.#options;
     let bytes = run.bytes;
     for (const [key, other] of this.#runs) {
       // An epoch that was retired has no next turn.
@@ -140,8 +140,8 @@ export class PausedRuns {
       else bytes += other.bytes;
     }
     const isOverdue = clock.monotonic() - run.beganAtMs > FORGOTTEN_MS / 2;
-    if (isOverdue || (this.#runs.size > 0 && bytes > totals.bytesMax) || this.#runs.size >= PAUSED_MAX) return false;
-    totals.makeRoom(bytes);
+    if (isOverdue || (this.#runs.size > 0 && bytes > folds.bytesMax) || this.#runs.size >= PAUSED_MAX) return false;
+    folds.makeRoom(bytes);
     this.#runs.set(keyOf(stream, run.mark), run);
     return true;
   }

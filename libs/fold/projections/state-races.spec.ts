@@ -3,10 +3,10 @@ import type { SeenOp } from '@tidemark/op-store';
 import { type ViewChange, NOTHING_FOLDED, NO_REVISIONS } from '@tidemark/views';
 import { MemoryViews, MemoryViewsStore } from '@tidemark/views/testing';
 import { anEvent } from '../testing/rig.ts';
-import { Groups } from './group-cache.ts';
-import { Tally } from './tally.ts';
-import { project } from '../projections/driver.ts';
-import type { Change, Projection } from '../projections/projection.ts';
+import { Groups } from '../ordered/group-cache.ts';
+import { Tally } from '../ordered/tally.ts';
+import { project } from './driver.ts';
+import type { Change, Projection } from './projection.ts';
 
 interface Move {
   readonly accounts: string[];

@@ -4,7 +4,7 @@ import type { Hole, SeqRange, StoredMark, WatermarkState } from '@tidemark/views
 import { I64_MAX } from '@tidemark/wire';
 import { classifyEmptySeqs } from './empty-seqs.ts';
 import type { EmptySeqs, Uncovered } from '../epochs/mark-notes.ts';
-import type { OpCounts, OpProjector } from './op-projector.ts';
+import type { OpCounts, OpApplier } from './op-applier.ts';
 import type { SeqEnd } from '../report.ts';
 import { crossJumps, type RestoreOptions } from '../epochs/restores.ts';
 import { countOf, holds, joined, runsOf, without } from '../watermark/seq-ranges.ts';
@@ -12,7 +12,7 @@ import { cover, coverAll, extendToHead, skip, topOf, withFloor } from '../waterm
 
 /** What every step of folding an epoch needs. */
 export interface ProjectionStepOptions extends RestoreOptions {
-  readonly ops: OpProjector;
+  readonly ops: OpApplier;
   readonly clock: Clock;
   readonly count: StepCounts;
   readonly pageOpsMax: number;
@@ -64,7 +64,7 @@ interface Unsaved {
  * The mark is saved before any hole is closed, so a failure there delays no op. When a hole closes, the worker takes no
  * new changes until the totals have read all ops above it.
  */
-export class HoleProjector {
+export class HoleApplier {
   readonly #options: ProjectionStepOptions;
 
   constructor(options: ProjectionStepOptions) {
@@ -161,8 +161,8 @@ export class HoleProjector {
   }
 
   async #fold(stream: string, mark: StoredMark, ops: readonly SeenOp[], unsaved: Unsaved): Promise<void> {
-    const { ops: projector, count, clock } = this.#options;
-    const counts = await projector.fold(stream, mark, ops);
+    const { ops: applier, count, clock } = this.#options;
+    const counts = await applier.fold(stream, mark, ops);
     unsaved.uncovered.push(...counts.uncovered);
     unsaved.onSaved.push(() => count.ops(counts));
     unsaved.state = coverAll(unsaved.state, runsOf(ops.map(({ seq }) => seq)), clock.now());
