@@ -9,7 +9,7 @@ function deploy(rig: ProjectionRig, module: object, digest = 'a') {
   const { worker, rest } = rig.deploy(module, digest);
   const { projections } = checkedReducers(module, 'module.ts', [digest]);
   const read = (stream = STREAM) =>
-    readProjectionStates({ views: rig.views, notices: worker.notices, projections }, stream);
+    readProjectionStates({ views: rig.views, gate: worker.notices.gate, projections: projections ?? null }, stream);
   return { rest, read, readStates: async () => (await read()).projections.map(({ state }) => state) };
 }
 

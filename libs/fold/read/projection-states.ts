@@ -4,13 +4,13 @@ import { emittedTable } from '@tidemark/wire';
 import type { ProjectionState, ProjectionStates } from '@tidemark/wire/responses';
 import { failuresOf, mayHaveFailed } from '../projections/failures.ts';
 import { type Projections, projectedKinds } from '../projections/projections.ts';
-import type { ReadNotices } from './notices.ts';
+import type { ReadGate } from './gate.ts';
 import type { TableMarks } from './table-marks.ts';
 
 interface ProjectionStatesOptions {
   readonly views: Views;
-  readonly notices: ReadNotices;
-  readonly projections: Projections | undefined;
+  readonly gate: ReadGate;
+  readonly projections: Projections | null;
 }
 
 /** Lists the projections of the worker's module and of the shown epoch, with what a read would get. It never waits. */
@@ -18,39 +18,39 @@ export async function readProjectionStates(
   options: ProjectionStatesOptions,
   stream: string,
 ): Promise<ProjectionStates> {
-  const { views, notices, projections } = options;
-  const table = await notices.shared.readTable(stream);
-  const ours = projections?.of(notices.partitions.tableOf(stream));
+  const { views, gate, projections } = options;
+  const table = await gate.shared.readTable(stream);
+  const ours = projections?.of(gate.partitions.tableOf(stream));
   const named = new Set([
     ...(ours?.keys() ?? []),
     ...table.marks.flatMap(({ mark }) => projectedKinds(mark.revisions)),
   ]);
-  const kinds = [...named].filter((kind) => notices.isProjected(table, kind));
+  const kinds = [...named].filter((kind) => gate.isProjected(table, kind));
   const describe = async (kind: string): Promise<ProjectionState> => {
     const { from, emit } = ours?.get(kind) ?? {};
     const links = { ...(from && { from }), ...(emit && { emits_to: emittedTable(kind) }) };
-    const state = await readState(notices, table, kind);
+    const state = await readState(gate, table, kind);
     return { kind, ...links, ...state, failed: await hasFailed(views, table, kind) };
   };
   return {
     projections: await Promise.all(kinds.map(describe)),
-    can_rebuild: kinds.length === 0 || (await notices.kinds.canRebuildAll(table.marks)),
+    can_rebuild: kinds.length === 0 || (await gate.kinds.canRebuildAll(table.marks)),
   };
 }
 
 async function readState(
-  notices: ReadNotices,
+  gate: ReadGate,
   table: TableMarks,
   kind: string,
 ): Promise<Pick<ProjectionState, 'state' | 'reason'>> {
   try {
-    if (await notices.isTableAwaited(table, kind)) return { state: 'awaited' };
+    if (await gate.isTableAwaited(table, kind)) return { state: 'awaited' };
   } catch (error) {
     const { code, message: reason } = asFault(error);
     if (code === 'conflict') return { state: 'refused', reason };
     throw error;
   }
-  const [reason] = table.marks.flatMap(({ stream, mark }) => notices.kinds.describeOutdated(stream, kind, mark) ?? []);
+  const [reason] = table.marks.flatMap(({ stream, mark }) => gate.kinds.describeOutdated(stream, kind, mark) ?? []);
   return reason === undefined ? { state: 'current' } : { state: 'outdated', reason };
 }
 

@@ -70,7 +70,7 @@ test('FLD-8: a reader who waits for its op has the state four round trips after 
   const streamsOf = () => worker.partitions.layouts.streamsOf(STREAM);
   const state = (async () => {
     const { mark } = await waitForOp({ ...options, streamsOf }, STREAM, 'e3@3', 30_000);
-    await worker.notices.waitForStates(STREAM, 'account', 30_000, new AbortController().signal, 'none', mark);
+    await worker.notices.gate.waitForStates(STREAM, 'account', 30_000, new AbortController().signal, 'none', mark);
     return reader.read('account', 'a');
   })();
   await network.finish();
@@ -134,7 +134,7 @@ test('PRJ-2: a reader whose mark has outdated states waits for their rebuild', a
   const seen = await rig.views.mark(STREAM);
   rig.setFile(STREAM, { revision: 2, void: VOID });
   jest.spyOn(rig.time, 'sleep').mockImplementationOnce(() => folder.rest());
-  await folder.worker.notices.waitForStates(STREAM, 'account', 25_000, new AbortController().signal, 'none', seen);
+  await folder.worker.notices.gate.waitForStates(STREAM, 'account', 25_000, new AbortController().signal, 'none', seen);
   expect((await rig.views.mark(STREAM))!.epoch).toBe(2);
 });
 

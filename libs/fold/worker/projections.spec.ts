@@ -272,7 +272,7 @@ describe('PRJ-3: a key whose fold has failed', () => {
 
   test('ends the changes of a subscriber, unless that skips it', async () => {
     const { rig, worker, rest } = await folded('a1');
-    const pages = new ChangePages({ ...rig, ...LOADED, sleeper: rig.time, notices: worker.notices });
+    const pages = new ChangePages({ ...rig, ...LOADED, sleeper: rig.time, gate: worker.notices.gate });
     const read = async (since: string | null, topic = {}) => {
       const bounds = { documentsMax: 100, bytesMax: 1e6 };
       const { bytes } = await pages.read({ stream: STREAM, kind: 'account', prefix: '', ...topic }, since, bounds);
