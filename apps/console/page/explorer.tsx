@@ -14,6 +14,7 @@ import { Card, Link, Text, Warning } from './widgets.tsx';
 
 const WHOLE = 'whole range';
 const BARS_MAX = 10;
+const EMPTY_RANGE = 'The range is empty: To is excluded, so it must be after From.';
 const MONTHS = ['This month', 'Last month'];
 
 /** Queries one total. Every card and the download have the same parameters, which are those that the fields show. */
@@ -35,7 +36,9 @@ export function Explorer({ total }: { total: NamedTotal }) {
   const part = { total, asked: parameters, measure };
   const linkOf = (key: string) => filtered({ [nameOf(by!)]: key, list: null, sort: null });
   const [card, hasPartialDate] = usePartialDate();
-  const dateProblem = hasPartialDate ? 'Complete the date, or clear it.' : describeEmptyRange(parameters);
+  const rangeCheck = useRangeCheck(total, parameters);
+  const dateProblem = hasPartialDate ? 'Complete the date, or clear it.' : rangeCheck.problem;
+  const isReady = rangeCheck.isChecked && dateProblem === null;
   useFocusOnSwitch(query.has('list'));
 
   const choice = (label: string, name: string, of: readonly string[]) =>
@@ -89,8 +92,9 @@ export function Explorer({ total }: { total: NamedTotal }) {
       {searches.map(([field, text]) => (
         <Similar key={field} {...part} field={field} text={text} name={nameOf(field)} />
       ))}
-      {dateProblem ? <Warning of={dateProblem} /> : <Warnings of={subjectOf(total, parameters)} />}
-      {!dateProblem && results}
+      <Warning of={dateProblem} />
+      {isReady && <Warnings of={subjectOf(total, parameters)} />}
+      {isReady && results}
     </>
   );
 }
@@ -105,9 +109,12 @@ const subjectOf = ({ stream, name }: NamedTotal, parameters: QueryParameters) =>
 });
 
 /** Each card would show the same refusal. Times are left to the fold-worker, which knows their zone. */
-function describeEmptyRange({ from = '', to = '' }: QueryParameters): string | null {
-  const areDates = [from, to].every((bound) => /^\d{4}-\d\d-\d\d$/.test(bound));
-  return areDates && from >= to ? 'The range is empty: To is excluded, so it must be after From.' : null;
+function useRangeCheck(total: NamedTotal, { from, to }: QueryParameters) {
+  const areDates = [from, to].every((bound) => bound === undefined || /^\d{4}-\d\d-\d\d$/.test(bound));
+  const check = async () => areDates || queryTotal(total, { from, to });
+  const { value, error } = useLoad(check, JSON.stringify([from, to]), null);
+  if (areDates) return { isChecked: true, problem: from && to && from >= to ? EMPTY_RANGE : null };
+  return { isChecked: (value ?? error) !== undefined, problem: error?.status === 400 ? error.message : null };
 }
 
 /** The link between the charts and the list goes with its card, so the link back takes over its focus. */

@@ -1,12 +1,13 @@
 import { REIMPORT_FIX } from '@tidemark/kernel/texts';
-import type { ProjectionStates } from '@tidemark/wire/responses';
-import { path, search } from './api.ts';
+import type { ProjectionStates, TableList } from '@tidemark/wire/responses';
+import { exchange, path, search } from './api.ts';
 import { valueAt } from './columns.ts';
 import { type Document, documentsOf, stampOf } from './folded.ts';
 import { opsBetween } from './log.ts';
+import { topicOf } from './names.ts';
 import { useChanging, useLoad } from './state.ts';
 import { counted } from './text.ts';
-import { formatVoidCommand } from './void-command.ts';
+import { formatVoidCommand, type IdRules } from './void-command.ts';
 import { Card, type Column, Command, Link, Loaded, Table, Text } from './widgets.tsx';
 
 const FAILED = '(failed) ';
@@ -108,15 +109,27 @@ export function FailureTable({ stream, failures }: { stream: string; failures: r
 }
 
 function VoidStep({ stream, seq }: { stream: string; seq: bigint }) {
-  const op = useLoad(() => opsBetween(stream, seq - 1n, seq), '', null).value?.[0]?.op;
-  const command = op && formatVoidCommand(stream, op);
-  if (!op || !command) return null;
+  const load = async () => {
+    const [[found], table] = await Promise.all([opsBetween(stream, seq - 1n, seq), fetchIdRules(stream)]);
+    return found?.op && formatVoidCommand(stream, found.op, table);
+  };
+  const { value: command } = useLoad(load, '', null);
+  if (!command) return null;
   return (
     <p>
-      If the event <Text of={JSON.stringify(op.target_id)} /> is wrong, void it, which also takes it out of the totals.
-      Confirm that only if it voids 1 event: <Command of={command} />
+      If <Link to={path`#/streams/${stream}/ops/${seq}`} text={`the event at seq ${seq}`} /> is wrong, void it, which
+      also takes it out of the totals. Confirm that only if it voids 1 event: <Command of={command} />
     </p>
   );
+}
+
+/** Undefined if ingest does not tell. The void needs no ingest, so its command is then made without the file. */
+async function fetchIdRules(stream: string): Promise<IdRules | undefined> {
+  const topic = topicOf(stream);
+  if (topic === null) return undefined;
+  const { tenant, table } = topic;
+  const listed = await exchange<TableList>('GET', 'ingest', '/v1/tables?for=read', { tenant }).catch(() => null);
+  return listed?.body.tables.find(({ name }) => name === table);
 }
 
 /** Returns the first failures of a projection whose key contains this text in lower case. */

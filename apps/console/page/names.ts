@@ -20,5 +20,8 @@ export function topicOf(stream: string): { tenant: string; table: string } | nul
 /** The rejected records of a table are the events of the table with this ending. */
 export const REJECTED = '_rejected';
 
+/** The records that a projection emits are the events of the table with this ending. */
+export const EMITTED = '_emitted';
+
 /** A table may only have the name of rejects, as `loans_rejected` beside a table `loans` without a sender. */
 export const isRejectText = (record: string): boolean => /^\{"id":"[0-9a-f]{64}","error":"/.test(record);

@@ -1,5 +1,6 @@
 import type { ProjectionState, ProjectionStates } from '@tidemark/wire/responses';
 import { get, path } from './api.ts';
+import { streamOf } from './names.ts';
 import { type Loading, useLoad } from './state.ts';
 import { Badge, Text } from './widgets.tsx';
 
@@ -11,6 +12,23 @@ export const useProjections = (stream: string, everyMs = EVERY_MS): Loading<Proj
 
 export const kindsOf = ({ value }: Loading<ProjectionStates>): string[] =>
   value?.projections.map(({ kind }) => kind) ?? [];
+
+/** Links to the states of each projection, and to the records that it emits. */
+export function ProjectionLinks(props: { tenant: string; table: string; of: Loading<ProjectionStates> }) {
+  const { tenant, table, of: states } = props;
+  return (states.value?.projections ?? []).map(({ kind, emits_to: emitted }) => (
+    <>
+      <a class="button" href={path`#/streams/${streamOf(tenant, table)}/documents/${kind}`}>
+        Projection <Text of={kind} />
+      </a>
+      {emitted && (
+        <a class="button" href={path`#/streams/${streamOf(tenant, emitted)}/documents/${emitted}`}>
+          Emitted by <Text of={kind} />
+        </a>
+      )}
+    </>
+  ));
+}
 
 /** Says which projections are refused or being rebuilt, and why. A follower is named after its source. */
 export function ProjectionNotices({ of: { value, error } }: { of: Loading<ProjectionStates> }) {

@@ -8,8 +8,8 @@ import { Failures } from './failures.tsx';
 import type { TotalRule } from './groups.ts';
 import { WithHealth } from './health.tsx';
 import { Json } from './json.tsx';
-import { streamOf } from './names.ts';
-import { kindsOf, ProjectionBadges, ProjectionNotices, useProjections } from './projections.tsx';
+import { EMITTED, streamOf } from './names.ts';
+import { ProjectionBadges, ProjectionLinks, ProjectionNotices, useProjections } from './projections.tsx';
 import { Rejects, RejectsBadge } from './rejects.tsx';
 import { DEFAULT_TENANT, type Loading, Session, useLoad, useRight, useTenants } from './state.ts';
 import { count, duration, jsonText, membersOf, parseJson, typeOf } from './text.ts';
@@ -110,11 +110,7 @@ export function OneTable({ tenant, name }: { tenant: string; name: string }) {
                 Records
               </a>
             )}
-            {kindsOf(projections).map((kind) => (
-              <a class="button" href={path`#/streams/${stream}/documents/${kind}`}>
-                Projection <Text of={kind} />
-              </a>
-            ))}
+            <ProjectionLinks tenant={tenant} table={name} of={projections} />
             <a class="button" href={path`#/streams/${stream}/ops`}>
               Ops
             </a>
@@ -126,9 +122,7 @@ export function OneTable({ tenant, name }: { tenant: string; name: string }) {
       {mayRead && <Rejects tenant={tenant} table={name} />}
       {mayRead && <Warnings of={{ stream, outside: 1 }} />}
       <WithHealth stream={stream}>
-        <Loaded of={tables}>
-          {() => !table && <p class="empty">This tenant has no such table that you may use.</p>}
-        </Loaded>
+        <Loaded of={tables}>{() => !table && <p class="empty">{describeMissing(name)}</p>}</Loaded>
         {table && mayRead && <Totals tenant={tenant} table={table} />}
         {mayRead && <Voids tenant={tenant} table={name} />}
         {table && (
@@ -141,6 +135,11 @@ export function OneTable({ tenant, name }: { tenant: string; name: string }) {
     </>
   );
 }
+
+const describeMissing = (table: string): string =>
+  table.endsWith(EMITTED)
+    ? 'A table with this ending has no file, and so no schema or totals. It holds what a projection emits.'
+    : 'This tenant has no such table that you may use.';
 
 export function OneTotal({ tenant, table, name }: { tenant: string; table: string; name: string }) {
   const stream = streamOf(tenant, table);

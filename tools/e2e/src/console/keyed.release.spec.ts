@@ -45,8 +45,8 @@ site.pageTest('a table with a partition key shows the failures of all partitions
   await page.click('[data-label=Event] a:has-text("d\\",")');
   await shows(page, '.tree', 'brick');
 
-  expect((await site.runAdvice(table, 'other', { confirms: true })).stdout).toContain('voids 1 event');
+  expect((await site.runAdvice(table, '\\"a\\"', { confirms: true })).stdout).toContain('voids 1 event');
   await shows(table, '[aria-label="Failed keys"]', 'has 1 failure');
-  expect((await site.runAdvice(table, 'brick', { confirms: true })).stdout).toContain('voids 1 event');
+  expect((await site.runAdvice(table, '\\"d\\"', { confirms: true })).stdout).toContain('voids 1 event');
   await table.waitForSelector('[aria-label="Failed keys"], [aria-label=Projection]', { state: 'detached' });
 });

@@ -24,8 +24,21 @@ const MODULE = `export default { projections: [{
     if (data.key === 'thief') throw new Error('no customer');
     return { sum: (state?.sum ?? 0) + data.after.sum - (data.before?.sum ?? 0) };
   },
+}, {
+  kind: 'trip', table: 'legs',
+  key: ({ data }) => data.trip,
+  fold(state, { data }) {
+    if (data.km < 0) throw new Error('a negative distance');
+    return { km: (state?.km ?? 0) + data.km };
+  },
+  emit: ({ data }) => (data.after.km >= 100 ? { far: data.key } : null),
 }] };`;
-const site = new UsageSite({ sales: { ordered: true, documents: false }, entries: {} }, (prepared) => {
+const TABLES = {
+  sales: { ordered: true, documents: false },
+  entries: {},
+  legs: { ordered: true, entity: 'trip', id_field: '/leg/no' },
+};
+const site = new UsageSite(TABLES, (prepared) => {
   prepared.env['FOLD_REDUCERS'] = prepared.write('projections.mjs', MODULE);
 });
 const ORDERS = 'streams/acme.sales/documents/order';
@@ -123,6 +136,33 @@ site.pageTest('one card has the cause, the followers that it stops, and the void
   await shows(page, '.tree', 'much');
   await shows(page, '[aria-label=Voids]', "the table's 1 void");
   await checkWidths(page, 'voided');
+});
+
+site.pageTest('the void takes one event of an entity, whatever characters its id has', async (open) => {
+  const [trip, receivedTimestamp] = ['north', '2026-01-02T03:04:05.678901Z'];
+  const odd = `it's  "$HOME"\u00a0\\n`;
+  for (const [id, km] of Object.entries({ sound: 7, [odd]: -1 })) {
+    const data = JSON.stringify({ trip, km, leg: { no: id } });
+    await site.publish('legs', encodeEvent({ table: 'legs', receivedTimestamp, id, entity: trip, data }));
+  }
+  const page = await open('tables/acme/legs', signToken('reader'));
+  expect((await site.runAdvice(page, 'table void', { confirms: true })).stdout).toContain('voids 1 event');
+  await page.waitForSelector('[aria-label="Failed keys"]', { state: 'detached' });
+  await page.click('a:has-text("Projection trip")');
+  await shows(page, '.grid tbody', 'north7');
+});
+
+site.pageTest("a table's page links to the records that its projections emit", async (open) => {
+  await site.send('legs', [{ trip: 'south', km: 120, leg: { no: 'long' } }]);
+  const page = await open('tables/acme/legs', signToken('reader'));
+  await page.click('a:has-text("Emitted by trip")');
+  await shows(page, 'h1', 'acme.trip_emitted');
+  await shows(page, '.grid tbody', 'south');
+  await page.click('text="Table and totals"');
+  await shows(page, 'p.empty', 'It holds what a projection emits');
+  const silent = await open('tables/acme/sales');
+  await shows(silent, 'a', 'Projection order');
+  expect(await silent.textContent('main')).not.toContain('Emitted by');
 });
 
 site.pageTest('a follower that fails by itself has its own card', async (open) => {

@@ -1,4 +1,5 @@
 // A console before services that accept the JWTs of an issuer of the test's own. It has a path prefix.
+import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -95,10 +96,15 @@ export class UsageSite extends Deployment {
     await broker.close();
   }
 
-  /** Runs the command that the page shows, and that has this text. `file` takes the place of FILE. */
+  /** Copies the command that has this text, and runs it as a shell reads it. `file` takes the place of FILE. */
   async runAdvice(page: Page, text: string, { file = '', confirms = false } = {}) {
-    const command = await page.textContent(`.command:has-text("${text}")`);
-    const words = command!.match(/'[^']*'|\S+/g)!.map((word) => word.replace(/^'|'$/g, '').replace(/^FILE$/, file));
+    await page.click(`.command:has-text("${text}")`);
+    const command = (await page.evaluate('getSelection().toString()')) as string;
+    const printed = execFileSync('sh', ['-c', `printf '%s\\n' ${command}`], { encoding: 'utf8' });
+    const words = printed
+      .trimEnd()
+      .split('\n')
+      .map((word) => (word === 'FILE' ? file : word));
     const result = await this.run(...words.slice(1), ...(confirms ? ['--yes'] : []));
     expect(result).toMatchObject({ code: 0 });
     return result;

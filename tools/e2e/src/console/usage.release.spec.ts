@@ -152,9 +152,11 @@ site.pageTest(
 );
 
 site.pageTest('an empty range and a missing permission are each said once', async (open) => {
-  const page = await open(`${EXPLORE}?from=2025-02-01&to=2025-01-01`);
-  await shows(page, '[role=alert]', 'The range is empty');
-  expect(await textsOf(page, '[role=alert], .warnings, .checking, .totals')).toHaveLength(1);
+  for (const time of ['', 'T00:00:00Z']) {
+    const page = await open(`${EXPLORE}?from=2025-02-01${time}&to=2025-01-01${time}`);
+    await shows(page, '[role=alert]', 'he range is empty');
+    expect(await textsOf(page, '[role=alert], .warnings, .checking, .totals')).toHaveLength(1);
+  }
   const sender = await open('tables/acme/calls/unknown', signToken('sender'));
   await sender.waitForSelector('main:not(:has([aria-busy])) >> text=Your token does not allow this');
   expect(await sender.textContent('main')).not.toContain('no such total');
