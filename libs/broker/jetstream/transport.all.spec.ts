@@ -87,7 +87,7 @@ describe('a host that stops reading', () => {
 
 describe.each([
   { altNames: 'IP:127.0.0.1', accepted: ['127.0.0.1'] },
-  { altNames: 'DNS:localhost', accepted: ['127.0.0.1', 'localhost'] },
+  { altNames: 'DNS:localhost', accepted: ['localhost'] },
   { altNames: 'DNS:nats.test,IP:127.0.0.2', accepted: [] as string[] },
 ])('a certificate for $altNames', ({ altNames, accepted }) => {
   const natsTest = serverTests('nats', async () => {
