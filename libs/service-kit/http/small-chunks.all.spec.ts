@@ -3,7 +3,6 @@ import { setImmediate } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { gzipSync } from 'node:zlib';
-import { until } from '@tidemark/kernel/testing';
 import { SpecClient, SpecServer } from '../testing/server.ts';
 import { listenPlainly } from './plain-listener.ts';
 import { json } from './response.ts';
@@ -16,9 +15,6 @@ const BODY = Buffer.alloc(BODY_BYTES, 'x');
 /** The last chunk may still be referenced by a stream. */
 const CHUNKS_MAX = 1;
 
-const inSingleBytes = (body: Buffer): Buffer =>
-  Buffer.from(Array.from(body, (byte) => `1\r\n${String.fromCharCode(byte)}\r\n`).join(''), 'latin1');
-
 /** Sends a body in chunks of one byte. Returns how many of them are still in memory before the body ends. */
 async function sendInSingleBytes(client: SpecClient, head: string, body: Buffer): Promise<number> {
   const chunks: WeakRef<Buffer>[] = [];
@@ -30,8 +26,12 @@ async function sendInSingleBytes(client: SpecClient, head: string, body: Buffer)
   };
   try {
     client.write(`${head}\r\nHost: x\r\nTransfer-Encoding: chunked\r\nConnection: close\r\n\r\n`);
-    client.write(inSingleBytes(body));
-    await until(() => chunks.length === body.length);
+    client.socket.setNoDelay();
+    // Node joins the chunks that it reads together, so each must arrive before the next is sent.
+    for (const [at, byte] of body.entries()) {
+      client.write(Buffer.from(`1\r\n${String.fromCharCode(byte)}\r\n`, 'latin1'));
+      while (chunks.length <= at) await setImmediate();
+    }
     // A WeakRef keeps its target alive until the current turn of the event loop ends.
     await setImmediate();
     collectGarbage();

@@ -4,6 +4,8 @@ import { addFoldCounts, noFoldCounts, runFoldSeeds } from './fold-seeds.ts';
 
 /** Work is bounded by events. */
 const HANG_MS = 600_000;
+/** Any change of the fold's calls changes what a seed plays, so a mutant gets the following seeds too. */
+const MUTANT_SEEDS_MAX = 80;
 
 /** Seeds that once failed belong here. */
 const SEEDS: Readonly<Record<string, readonly number[]>> = {
@@ -37,8 +39,12 @@ test(
 test.each(Object.entries(STATES_MUTANTS))(
   'PRJ-1: the judge catches this mutant: %s',
   async (_name, { caughtIn, caught, firstSeed = 1, ...mutant }) => {
-    const { failures } = await runFoldSeeds(caseOf(caughtIn), [firstSeed], { mutant });
-    expect(failures.map(({ what }) => what).join('\n')).toMatch(caught);
+    let said = '';
+    for (let seed = firstSeed; !caught.test(said) && seed < firstSeed + MUTANT_SEEDS_MAX; seed++) {
+      const { failures } = await runFoldSeeds(caseOf(caughtIn), [seed], { mutant });
+      said = failures.map(({ what }) => what).join('\n');
+    }
+    expect(said).toMatch(caught);
   },
   HANG_MS,
 );
