@@ -1,4 +1,4 @@
-/** The steps of docs/operating/upgrading.md that take a module back to the previous release. */
+/** The ways out for an operator who has taken a module back to the previous release without `same-code`. */
 import { LAST_RELEASE } from '@tidemark/tools-services';
 import { Deployment, untilPasses } from '../testing/deployment.ts';
 import { buildRelease, current } from '../testing/release.ts';

@@ -1,0 +1,208 @@
+/** A site with projections is upgraded and rolled back under load, by the changelog and docs/operating/upgrading.md. */
+import { rmSync } from 'node:fs';
+import { LAST_RELEASE, startFaultProxy } from '@tidemark/tools-services';
+import type { Store } from '../model/model.ts';
+import { CallsSite, calls } from '../partitions/job.ts';
+import { untilPasses, untilReady } from '../testing/deployment.ts';
+import { type Replica, SERVICES } from '../testing/fixture.ts';
+import type { ServiceName } from '../testing/launcher.ts';
+import { buildRelease, current } from '../testing/release.ts';
+import { type Servers, startServers } from '../testing/servers.ts';
+import { buildServices } from '../testing/service-process.ts';
+
+/** Retention deletes the first ops of `cut`. */
+const TABLES = ['whole', 'cut'];
+const PRICE = 7;
+const PRICES = { own: `const price = ${PRICE};`, package: "import price from 'pricing';" };
+const EMIT = 'emit: ({ data }) => ({ customer: data.key }),';
+
+interface Plan {
+  readonly store: Store;
+  readonly price: keyof typeof PRICES;
+  /** Whether `emit` and a partition key are used between the upgrade and the rollback. */
+  readonly usesNewFeatures: boolean;
+}
+
+let servers: Servers;
+let released: string;
+
+jest.setTimeout(330_000);
+beforeAll(async () => {
+  [servers, released] = await Promise.all([startServers(), buildRelease(LAST_RELEASE), buildServices()]);
+});
+afterAll(() => servers.stop());
+
+// The cases run side by side, because retention waits a minute before its first deletion.
+test.concurrent.each<Plan>([
+  { store: 'sqlite', price: 'own', usesNewFeatures: true },
+  { store: 'postgres', price: 'package', usesNewFeatures: true },
+  { store: 'dynamodb', price: 'package', usesNewFeatures: false },
+])('PRJ-4, OPS-5: on $store, every state is right after each step of an upgrade and its rollback', async (plan) => {
+  await using site = await CallsSite.on(plan.store, servers, released);
+  const drill = new Drill(site, plan);
+  await drill.begin();
+  await drill.underLoad(async () => {
+    await drill.switchTo(current);
+    if (plan.usesNewFeatures) {
+      await drill.deployModule(EMIT);
+      site.saveTable('keyed', { partitions: 2, partition_key: 'customer' });
+      await untilPasses(() => site.post('ingest', '/v1/ingest?table=keyed', { body: calls(0, 6) }));
+      await untilPasses(async () => expect(await site.tidemark('pull', '0.cut_bill_emitted')).toContain('customer'));
+
+      rmSync(site.path('tables/0/tables/keyed.json'));
+      await drill.deployModule('revision: 0, // for the rollback');
+    }
+    await drill.switchTo(released);
+  });
+  await drill.expectEachEventOnce();
+});
+
+class Drill {
+  readonly #site: CallsSite;
+  readonly #plan: Plan;
+  readonly #running = new Map<ServiceName, Replica>();
+  /** So many calls are acknowledged by both tables. */
+  #sent = 0;
+
+  constructor(site: CallsSite, plan: Plan) {
+    this.#site = site;
+    this.#plan = plan;
+  }
+
+  async begin(): Promise<void> {
+    const site = this.#site;
+    site.write('node_modules/pricing/package.json', { name: 'pricing', version: '1.0.0' });
+    site.write('node_modules/pricing/index.js', `module.exports = ${PRICE};`);
+    this.#writeModule('revision: 0,');
+    for (const table of TABLES) site.saveTable(table, { ordered: true, revision: 1, totals: { usage: { by: [] } } });
+    const rules = [{ streams: ['0.cut'], age: '1s', then: 'delete' }];
+    site.set({ RELAY_RETENTION_FILE: site.write('retention.json', { rules }), RELAY_RETENTION_SECS: '1' });
+    site.set({ FOLD_SWEEP_SECS: '10' });
+    await this.#replace(SERVICES);
+    await this.#send(30);
+    await untilPasses(async () =>
+      expect(await site.get('relay', '/v1/streams/0.cut/head')).toMatchObject({ floor: 29 }),
+    );
+  }
+
+  async underLoad(work: () => Promise<void>): Promise<void> {
+    let isOver = false;
+    const sendAll = async () => {
+      // Waiting for the relay keeps the queue short, also on the emulator.
+      while (!isOver) await this.#send(2).then(() => this.#untilStored());
+    };
+    await Promise.all([work().finally(() => (isOver = true)), sendAll()]);
+  }
+
+  /** The steps are the same in both directions. They use the command of the build that is to run. */
+  async switchTo(build: string): Promise<void> {
+    this.#site.build = build;
+    if (this.#plan.price === 'package') await this.#setSameCode();
+    await this.#runDoctor();
+    await this.#replace(SERVICES);
+  }
+
+  /** The edit changes no state, so `same-code` lets the table with deleted ops go on. */
+  async deployModule(members: string): Promise<void> {
+    this.#writeModule(members);
+    await this.#setSameCode();
+    await this.#replace(['fold-worker']);
+  }
+
+  async expectEachEventOnce(): Promise<void> {
+    const site = this.#site;
+    await this.#expectStates(this.#running.get('fold-worker')!);
+    const ids = (await site.tidemark('pull', '0.whole', '--json')).match(/(?<="target_id":")[^"]+/g);
+    expect(ids).toEqual(calls(0, this.#sent).map(({ event_id }) => event_id));
+    for (const table of TABLES)
+      expect(JSON.parse(await site.tidemark('query', table, 'usage', '--strict', '--json'))).toEqual({
+        count: this.#sent,
+      });
+  }
+
+  /** A state lists the cost of each call, so it shows one that is lost, doubled or out of order. */
+  #writeModule(members: string): void {
+    const source = `${PRICES[this.#plan.price]}
+      const bill = (table) => ({ kind: table + '_bill', table, ${members}
+        key: ({ data }) => data.customer, fold: (costs, { data }) => [...(costs ?? []), data.seconds * price] });
+      export default { projections: ${JSON.stringify(TABLES)}.map(bill) };`;
+    this.#site.set({ FOLD_REDUCERS: this.#site.write('module.mjs', source) });
+  }
+
+  async #setSameCode(): Promise<void> {
+    const output = await this.#site.tidemark('fold', 'same-code');
+    this.#site.set({ FOLD_SAME_CODE: /FOLD_SAME_CODE=(\S+)/.exec(output)![1] });
+  }
+
+  /** An operator needs no rights on DynamoDB for it. A proxy of its own keeps those denials from failing the suite. */
+  async #runDoctor(): Promise<void> {
+    const site = this.#site;
+    if (this.#plan.store !== 'dynamodb') return void (await site.tidemark('doctor'));
+    const proxy = await startFaultProxy(servers.emulator);
+    site.set({ DYNAMODB_ENDPOINT: proxy.endpoint });
+    try {
+      await site.tidemark('doctor');
+    } finally {
+      site.set({ DYNAMODB_ENDPOINT: servers.dynamodb });
+      proxy.denied();
+      await proxy.close();
+    }
+  }
+
+  /** Embedded stores need a stop. On the others, the new instances first run beside the old ones. */
+  async #replace(names: readonly ServiceName[]): Promise<void> {
+    const site = this.#site;
+    if (this.#plan.store === 'sqlite' || this.#running.size === 0) {
+      await site.stop(names);
+      await Promise.all(names.map((name) => this.#start(name)));
+      return this.#expectStates(this.#running.get('fold-worker')!);
+    }
+    const old = names.map((name) => this.#running.get(name)!);
+    const oldWorker = this.#running.get('fold-worker')!;
+    await Promise.all(names.map((name) => this.#start(name)));
+    for (const replica of old) {
+      for (const worker of [oldWorker, this.#running.get('fold-worker')!]) await this.#expectStates(worker);
+      await replica.process.stop();
+    }
+    await this.#expectStates(this.#running.get('fold-worker')!);
+  }
+
+  async #start(name: ServiceName): Promise<void> {
+    const replica = await this.#site.launchOnNewPort(name);
+    await untilReady(replica);
+    this.#running.set(name, replica);
+  }
+
+  async #send(count: number): Promise<void> {
+    const body = calls(this.#sent, this.#sent + count);
+    for (const table of TABLES)
+      expect(await this.#site.post('ingest', `/v1/ingest?table=${table}`, { body })).toMatchObject({ failed: 0 });
+    this.#sent += count;
+  }
+
+  async #untilStored(sent = this.#sent): Promise<void> {
+    for (const table of TABLES)
+      await untilPasses(async () => {
+        const { head } = await this.#site.get<{ head: number }>('relay', `/v1/streams/0.${table}/head`);
+        expect(head).toBeGreaterThanOrEqual(sent);
+      });
+  }
+
+  /** No read is repeated. The states must have all acknowledged calls, and may have later ones. */
+  async #expectStates({ url }: Replica): Promise<void> {
+    const sent = this.#sent;
+    await this.#untilStored(sent);
+    for (const table of TABLES) {
+      const response = await fetch(`${url}/v1/streams/0.${table}/documents/${table}_bill?min_seq=head&wait=55`);
+      const body = (await response.json()) as { documents: { id: string; fields: { body: number[] } }[] };
+      expect({ table, ...body }).toMatchObject({ documents: expect.any(Array) });
+      expect(body.documents.map(({ id }) => id)).toEqual(sent === 0 ? [] : ['c0', 'c1', 'c2']);
+      for (const { id, fields } of body.documents) {
+        const costsOf = (count: number) =>
+          calls(0, count).flatMap(({ customer, seconds }) => (customer === id ? seconds * PRICE : []));
+        expect(fields.body.length).toBeGreaterThanOrEqual(costsOf(sent).length);
+        expect(fields.body).toEqual(costsOf(this.#sent + 2).slice(0, fields.body.length));
+      }
+    }
+  }
+}
