@@ -5,10 +5,11 @@ import { INVOICE_CAUSES } from '@tidemark/billing';
 import { root } from '../testing/root.ts';
 import { CHANGE_REPAIRS } from './change-repairs.ts';
 import { DELIVERY_REPAIRS } from './delivery-repairs.ts';
+import { EMIT_REPAIRS } from './emit-repairs.ts';
 import { INPUT_REPAIRS } from './input-repairs.ts';
 import { REPAIRS, TESTED_ELSEWHERE } from './repairs.ts';
 
-const ROWS = [...REPAIRS, ...CHANGE_REPAIRS, ...INPUT_REPAIRS, ...DELIVERY_REPAIRS];
+const ROWS = [...REPAIRS, ...CHANGE_REPAIRS, ...INPUT_REPAIRS, ...DELIVERY_REPAIRS, ...EMIT_REPAIRS];
 
 const readUnwrapped = (file: string): string => readFileSync(path.join(root, file), 'utf8').replaceAll(/\s+/g, ' ');
 
