@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Row } from '../measure/publish.ts';
 import { figure, printMarkdown } from '../measure/report.ts';
 import { Database } from './database.ts';
 import type { Figures, Run } from './figures.ts';
@@ -49,15 +48,6 @@ export async function partitions({ postgres, figures, isQuick }: Run): Promise<v
   figures.add('Four relays: work of the busiest / an equal share', largestShare(four.appended));
   figures.add('Four workers: work of the busiest / an equal share', largestShare(four.folded));
   figures.add('The same with log and views in Postgres', largestShare(onPostgres.folded));
-  figures.published['partitions'] = {
-    rows: {
-      'One stream': publishedRow(whole),
-      '16 partitions': publishedRow(one),
-      'With two relays': publishedRow(two),
-      'With four relays and four workers': { ...publishedRow(four), relayShare: largestShare(four.appended) },
-      'The same with log and views in Postgres': { workerShare: largestShare(onPostgres.folded) },
-    },
-  };
 }
 
 /** Each run compares every state with its expected value. */
@@ -83,10 +73,6 @@ async function measureStates(figures: Figures, streamEvents: number): Promise<vo
   figures.published['partition-keys'] = {
     rows: Object.fromEntries(turns.map(([name, { rate }]) => [name, { rate, ratio: rate / plain.rate }])),
   };
-}
-
-function publishedRow({ rate, logUnits }: Turn): Row {
-  return { rate, logUnits };
 }
 
 export async function idlePartitions({ figures, isQuick }: Run): Promise<void> {

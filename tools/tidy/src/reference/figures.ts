@@ -84,6 +84,17 @@ const COLUMNS = {
     'CPU, µs': '{cpuUs}',
     'A single event, ms: median, p95': '{singleMs}, {singleP95Ms}',
   },
+  'state-reads': {
+    Readers: '{name}',
+    'Reads a second': '{rate}',
+    'CPU, µs': '{cpuUs}',
+    'Of a `SELECT`': '{ofSelect} x',
+    Transactions: '{transactions}',
+  },
+  'state-waits': {
+    'Store, and events a second': '{name}',
+    'To the state, ms: median, p95': '{medianMs}, {p95Ms}',
+  },
   'dynamodb-costs': {
     Work: '{name}',
     'Write units': '{write}',
@@ -95,13 +106,6 @@ const COLUMNS = {
     'Stored for an event of 300 bytes': '{name}',
     'Billed bytes': '{bytes}',
     'USD a month for a million events': '{usd}',
-  },
-  partitions: {
-    Table: '{name}',
-    'Events a second': '{rate}',
-    'Log units for an event': '{logUnits}',
-    'Busiest relay': '{relayShare} x',
-    'Busiest worker': '{workerShare} x',
   },
   'partition-keys': {
     'Table with states': '{name}',
@@ -127,7 +131,7 @@ export function figureBlocks(source: SourceFile): Record<string, Blocks> {
     'README.md': { 'figures-summary': summary(figures) },
     'docs/operating/performance.md': {
       ...tables('whole-path', 'steady', 'peers', 'queries', 'projections'),
-      ...tables('partitions', 'partition-keys'),
+      ...tables('state-reads', 'state-waits', 'partition-keys'),
     },
     'docs/operating/sizing.md': {
       ...tables('cores', 'spread', 'large'),
@@ -182,6 +186,7 @@ function summary(figures: Figures): string {
     topTen('daily', 'one event'),
     topTen('busy', '100 events'),
     foldedBatches(figures),
+    stateReads(figures),
     dynamodbBatches(figures),
   ];
   const sources = [
@@ -190,6 +195,7 @@ function summary(figures: Figures): string {
     figures.spread,
     figures.queries,
     figures.projections,
+    figures['state-reads'],
     figures['dynamodb-costs'],
   ];
   return `${table(['Load', 'Tidemark', 'In comparison'], rows)}\n\n${caption(sources)}`;
@@ -211,6 +217,15 @@ function foldedBatches({ projections }: Figures): string[] {
     'Batches folded into states, Postgres',
     `${cell('rate')} events a second`,
     `${cell('ofAdvised')} x the rate of Emmett as its docs advise; ${cell('ofSql')} x with batch SQL`,
+  ];
+}
+
+function stateReads({ 'state-reads': reads }: Figures): string[] {
+  const cell = (field: string): string => format(read(reads, '32', field));
+  return [
+    'Reads of one state by 32 readers, Postgres',
+    `${cell('rate')} reads a second`,
+    `${cell('ofSelect')} x the CPU of a \`SELECT\` behind HTTP`,
   ];
 }
 
