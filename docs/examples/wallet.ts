@@ -4,7 +4,6 @@ import type { DomainProjection, Int64 } from 'tidemark/projection';
 const account: DomainProjection<{ balance: Int64 }, Int64> = {
   kind: 'account',
   domain: 'wallet',
-  revision: 1,
   key({ op }) {
     const isPayment = op.opType === 'pay' && /^[1-9]\d*$/.test(op.value ?? '') && op.targetId !== op.field;
     return isPayment ? [op.targetId, op.field] : null;
