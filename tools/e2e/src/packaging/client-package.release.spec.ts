@@ -98,7 +98,7 @@ test('a script that records and ends sends its event, in both module formats on 
       for (const script of scripts) {
         const id = `${node} ${script}`;
         await application.run(node, script, url, id);
-        expect(await connectIngest({ url }).postOne({ event_id: id })).toMatchObject({ kind: 'duplicate' });
+        await expect(connectIngest({ url }).postOne({ event_id: id })).rejects.toThrow('other content has this id');
       }
   } finally {
     await ingest.destroy();
