@@ -5,7 +5,7 @@ import { type FoldTimelines, jumpedAbove } from '../epochs/restores.ts';
 import { Code, type CodeOptions } from '../reducers/code.ts';
 import { revisionsOf } from '../reducers/reducer.ts';
 import { NO_METRICS, SILENT_LOG } from '../report.ts';
-import { describeRefusals } from '../totals/mismatch.ts';
+import { findRefusals } from '../refusals/mismatch.ts';
 import { StreamRevisions } from '../totals/revisions.ts';
 import { emptyWatermark } from '../watermark/watermark.ts';
 
@@ -32,8 +32,8 @@ export function forecaster(options: ForecastOptions): (stream: string, shown: St
     if (wanted.codeOrder(stream, shown) === 'same') return { kind: 'keep', refusals: [] };
     const step = await rebuilds.plan(stream, shown);
     if (step.kind !== 'start') {
-      const causes = step.kind === 'relabel' ? [] : describeRefusals(stream, shown, wanted, true);
-      return { kind: 'keep', refusals: causes.filter((cause) => cause !== null) };
+      const refusals = step.kind === 'relabel' ? [] : findRefusals(stream, shown, wanted, true);
+      return { kind: 'keep', refusals: refusals.map(({ why }) => why) };
     }
     const begun = { ...shown, watermark: { ...emptyWatermark(), foldedThrough: step.after } };
     const seqs = (await opStore.head(stream)) - step.after;

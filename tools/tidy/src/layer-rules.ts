@@ -9,7 +9,7 @@ const FOLD_LAYERS = [
   ['apply', 'read', 'move'],
   ['epochs'],
   ['report.ts'],
-  ['ordered'],
+  ['refusals', 'ordered'],
   ['totals'],
   ['reducers', 'watermark'],
   ['projections'],
