@@ -1,5 +1,5 @@
 /** Erasures through the relay alone, as an application makes them, on the built services. */
-import { LAST_RELEASE } from '@tidemark/tools-services';
+import { LAST_RELEASE, roleKey } from '@tidemark/tools-services';
 import { CallsSite, calls } from '../partitions/job.ts';
 import { untilPasses } from '../testing/deployment.ts';
 import { buildRelease, current } from '../testing/release.ts';
@@ -64,6 +64,8 @@ test.each(['sqlite', 'postgres', 'dynamodb'] as const)(
     await site.expectTotal(2);
 
     expect(await idsAt(site.urls.fold, 'old')).toHaveLength(6);
+    // With a module, doctor also reads the views.
+    site.set({ AWS_ACCESS_KEY_ID: roleKey(['FoldWorker']) });
     const commands = await advice();
     expect(commands).toEqual(['erase --stream 0.old --documents-only']);
     await site.tidemark(...commands![0].split(' '));
