@@ -13,12 +13,12 @@ const handled = new Set();
 
 const app = express();
 app.post('/in', express.raw({ type: 'application/json' }), (request, response) => {
-  let event;
   try {
-    event = webhook.verify(request.body, request.headers);
+    webhook.verify(request.body, request.headers);
   } catch {
     return response.sendStatus(401);
   }
+  const event = JSON.parse(request.body);
   const id = request.get('svix-id');
   if (!handled.has(id)) console.log(event.type, JSON.stringify(event.data));
   handled.add(id);
