@@ -42,7 +42,7 @@ const manifest = {
   license: rootPackage.license,
   type: 'module',
   main: 'main.js',
-  engines: { node: '>=26.10' },
+  engines: rootPackage.engines,
   dependencies,
   allowScripts: rootPackage.allowScripts,
 };
