@@ -50,3 +50,18 @@ export async function runFoldSeeds(
   }
   return { runs: seeds.length, events, ops, anomalies, failures };
 }
+
+/** Runs the seeds in order until the judges say what `caught` matches. Returns what they said of the last one run. */
+export async function runUntilCaught(
+  foldCase: FoldCase,
+  mutant: FoldMutant,
+  caught: RegExp,
+  [firstSeed, lastSeed]: readonly [first: number, last: number],
+): Promise<string> {
+  let said = '';
+  for (let seed = firstSeed; !caught.test(said) && seed <= lastSeed; seed++) {
+    const { failures } = await runFoldSeeds(foldCase, [seed], { mutant });
+    said = failures.map(({ what }) => what).join('\n');
+  }
+  return said;
+}

@@ -1,6 +1,6 @@
 import { type CaughtMutant, FOLD_MUTANTS } from './fold-mutants.ts';
 import { FOLD_CASES, type FoldCase } from './fold-plan.ts';
-import { addFoldCounts, noFoldCounts, runFoldSeeds } from './fold-seeds.ts';
+import { addFoldCounts, noFoldCounts, runFoldSeeds, runUntilCaught } from './fold-seeds.ts';
 
 /** Work is bounded by events. */
 const HANG_MS = 600_000;
@@ -41,11 +41,7 @@ const MUTANT_SEEDS_MAX = 20;
 test.each(Object.entries(FOLD_MUTANTS))(
   'FLD-1, FLD-2, FLD-4, FLD-5, FLD-9: the judges catch this mutant: %s',
   async (_name, { caughtIn, caught, ...mutant }: CaughtMutant) => {
-    let said = '';
-    for (let seed = 2; !caught.test(said) && seed <= MUTANT_SEEDS_MAX; seed++) {
-      const { failures } = await runFoldSeeds(caseOf(caughtIn), [seed], { mutant });
-      said = failures.map(({ what }) => what).join('\n');
-    }
+    const said = await runUntilCaught(caseOf(caughtIn), mutant, caught, [2, MUTANT_SEEDS_MAX]);
     expect(said).toMatch(caught);
   },
   HANG_MS,

@@ -1,6 +1,6 @@
 import { STATES_MUTANTS } from './fold-mutants.ts';
 import { FOLD_CASES, type FoldCase } from './fold-plan.ts';
-import { addFoldCounts, noFoldCounts, runFoldSeeds } from './fold-seeds.ts';
+import { addFoldCounts, noFoldCounts, runFoldSeeds, runUntilCaught } from './fold-seeds.ts';
 
 /** Work is bounded by events. */
 const HANG_MS = 600_000;
@@ -39,11 +39,7 @@ test(
 test.each(Object.entries(STATES_MUTANTS))(
   'PRJ-1: the judge catches this mutant: %s',
   async (_name, { caughtIn, caught, firstSeed = 1, ...mutant }) => {
-    let said = '';
-    for (let seed = firstSeed; !caught.test(said) && seed < firstSeed + MUTANT_SEEDS_MAX; seed++) {
-      const { failures } = await runFoldSeeds(caseOf(caughtIn), [seed], { mutant });
-      said = failures.map(({ what }) => what).join('\n');
-    }
+    const said = await runUntilCaught(caseOf(caughtIn), mutant, caught, [firstSeed, firstSeed + MUTANT_SEEDS_MAX - 1]);
     expect(said).toMatch(caught);
   },
   HANG_MS,

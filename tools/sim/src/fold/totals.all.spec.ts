@@ -1,6 +1,6 @@
 import { TOTALS_MUTANTS } from './fold-mutants.ts';
 import { FOLD_CASES, type FoldCase } from './fold-plan.ts';
-import { addFoldCounts, noFoldCounts, runFoldSeeds } from './fold-seeds.ts';
+import { addFoldCounts, noFoldCounts, runFoldSeeds, runUntilCaught } from './fold-seeds.ts';
 
 /** Work is bounded by events. */
 const HANG_MS = 600_000;
@@ -32,11 +32,7 @@ test(
 test.each(Object.entries(TOTALS_MUTANTS))(
   'TOT-2: the judge catches this mutant: %s',
   async (_name, { caughtIn, caught, firstSeed = 1, ...mutant }) => {
-    let said = '';
-    for (let seed = firstSeed; !caught.test(said) && seed <= MUTANT_SEEDS_MAX; seed++) {
-      const { failures } = await runFoldSeeds(caseOf(caughtIn), [seed], { mutant });
-      said = failures.map(({ what }) => what).join('\n');
-    }
+    const said = await runUntilCaught(caseOf(caughtIn), mutant, caught, [firstSeed, MUTANT_SEEDS_MAX]);
     expect(said).toMatch(caught);
   },
   HANG_MS,
