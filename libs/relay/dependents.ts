@@ -1,6 +1,6 @@
 // Finds the streams that hold data of a table, and are therefore erased with it.
 import { Fault, asFault } from '@tidemark/kernel';
-import type { Layouts, OpStore, StreamHead } from '@tidemark/op-store';
+import { type Layouts, type OpStore, type StreamHead, readEnd } from '@tidemark/op-store';
 import { holdsOnlyRejects, rejectsTable } from '@tidemark/tables';
 import { parseStreamName, streamName } from '@tidemark/wire';
 
@@ -27,6 +27,9 @@ async function findRejects({ opStore, layouts }: DependentsOptions, stream: stri
   const head = await opStore.head(stream);
   // Only a real table can be split.
   if (head === 0n || (await layouts.of(stream)) !== null) return [];
+  const { erasedThrough, endsViews } = await readEnd(opStore, stream);
+  // A release before 0.14.0 has emptied it. It may be a real table, whose documents are then its last copy.
+  if (erasedThrough >= head && !endsViews) return [];
   const floor = await opStore.floor(stream);
   const readAfter = async (seq: bigint) => (await opStore.read(stream, seq, 1)).ops[0]?.op;
   return (await holdsOnlyRejects({ floor, head }, readAfter)) ? [{ stream, head }] : [];

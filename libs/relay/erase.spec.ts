@@ -150,6 +150,16 @@ describe('the rejects of a table', () => {
     expect(steps).toEqual(STEPS);
   });
 
+  test('ERA-1: are not taken for a table of their name that an earlier release has emptied', async () => {
+    const { options, steps } = await openTable();
+    await append(options, REJECTS, RECORD);
+    await MemoryOpStore.prototype.erase.call(options.opStore, REJECTS);
+    const ends = options.opStore.ends.bind(options.opStore);
+    options.opStore.ends = async (streams) => (await ends(streams)).map(({ endsViews: _, ...end }) => end);
+    await eraseStream(options, TABLE, {});
+    expect(steps).toEqual(STEPS);
+  });
+
   test.each([
     ['stay if the request is late, and the table has later ops', [1n, 1n, 1n], 0n],
     ['stay if the request only probes with heads of 0', [0n, 0n, 0n], 0n],

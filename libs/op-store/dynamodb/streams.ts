@@ -199,7 +199,10 @@ export async function erase(options: StreamEraseOptions, stream: string, top: bi
   }
 }
 
-/** Makes folds follow the stream's last erasure. A counter that cannot be read has recorded none. */
+/**
+ * Makes folds follow the stream's last erasure, also if an earlier release has made it. A counter that cannot be read
+ * has recorded none.
+ */
 export async function endViews(options: StreamEraseOptions, stream: string): Promise<void> {
   try {
     const { erased } = await options.table.removed(stream);
@@ -315,6 +318,8 @@ async function prepareCounter(options: StreamEraseOptions, stream: string, top: 
     const fields = { stream, atLeast: String(top), problem: thrown.message };
     return log.warn(fields, 'the counter of an erased stream cannot be read: set next_seq to `atLeast` or more');
   }
+  // Otherwise an interrupted erasure would look like one of an earlier release, whose documents may be kept on purpose.
+  await raise(options, stream, VIEWS_ERASED_THROUGH, top);
   await raise(options, stream, ERASED_THROUGH, top);
 }
 
