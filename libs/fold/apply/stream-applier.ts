@@ -186,7 +186,7 @@ export class StreamApplier {
     if (recent instanceof Fault) return this.#refuse(stream, recent);
     const { mark } = recent;
     const { wanted } = this.#options;
-    if (await this.#repeatErasure(stream, recent)) return { kind: 'more', mark, ops: 0, reason: '' };
+    if (await this.#repeatErasure(stream, mark)) return { kind: 'more', mark, ops: 0, reason: '' };
     const step = await this.rebuilds.plan(stream, mark);
     const isLeftForGood = step.kind === 'leave' && step.why === 'reducers';
     if ((step.kind === 'fold' && step.keepsTotals) || (isLeftForGood && wanted.code.hasModule)) due.kept = mark;
@@ -205,9 +205,11 @@ export class StreamApplier {
     return this.#leaveToOthers(stream, mark, isServed);
   }
 
-  /** Erases in the views what was erased in the log. Returns true once another epoch is shown. */
-  async #repeatErasure(stream: string, { mark, checkAtMs }: RecentStream): Promise<boolean> {
-    if (this.#options.clock.monotonic() < checkAtMs) return false;
+  /**
+   * Erases in the views what was erased in the log. Returns true once another epoch is shown. Every turn does this
+   * first, or it could add new events to erased states and totals.
+   */
+  async #repeatErasure(stream: string, mark: StoredMark): Promise<boolean> {
     const [through] = await dueErasures(this.#options, [{ stream, mark }]);
     if (!through || !(await this.rebuilds.erase(stream, through))) return false;
     this.#recent.delete(stream);
@@ -222,11 +224,6 @@ export class StreamApplier {
     this.#recent = new LruMap(RECENT_MAX);
     this.#folds.forget();
     this.#paused.clear();
-  }
-
-  /** Makes the stream's next turn read its mark, and look for an erasure. */
-  forget(stream: string): void {
-    this.#recent.delete(stream);
   }
 
   /** Forgets a cached mark that `shown` has replaced or flagged. Without new ops, no conflict would reveal that. */

@@ -1,6 +1,7 @@
 import { FoldOperator } from '../operator/fold-operator.ts';
 import { eventReducer } from '../reducers/event-reducer.ts';
 import { TableMarks } from '../read/table-marks.ts';
+import { ACCOUNT, ProjectionRig } from '../testing/projections.ts';
 import { Rig } from '../testing/rig.ts';
 import { MemoryTables, PER_CUSTOMER, bodyOfRides, rest, ride, shownTotals } from '../testing/totals.ts';
 
@@ -44,12 +45,26 @@ test('ERA-1: a total that counts erased events warns until they are removed, and
   expect((await operator.streams(null, 9)).streams[0]).not.toHaveProperty('keeps_erased');
 });
 
+function timelinesOf({ opStore }: Rig) {
+  const followedErasures = async (streams: readonly string[]) =>
+    (await opStore.ends(streams)).map(({ erasedThrough }) => erasedThrough);
+  return { base: 0n, refresh: async () => {}, jumps: async () => [], followedErasures };
+}
+
+test('ERA-1: events that come right after an erasure are not added to the erased states and totals', async () => {
+  const rig = new ProjectionRig();
+  const { worker, read } = rig.deploy({ projections: [ACCOUNT] }, 'a', { timelines: timelinesOf(rig) });
+  await rig.post('a1 a2');
+  await worker.tick();
+  await rig.opStore.erase(S);
+  await rig.post('a3');
+  for (let turn = 0; turn < 3; turn++) await worker.tick();
+  expect([await read('account', 'a'), await rig.countedEvents()]).toEqual(['3', 1]);
+});
+
 test('ERA-1: a sweep follows the erasure of a stream that had a turn just before, and reads no other floor', async () => {
   const [rig, tables] = [new Rig(), new MemoryTables().set(S, 1, PER_CUSTOMER)];
-  const followedErasures = async (streams: readonly string[]) =>
-    (await rig.opStore.ends(streams)).map(({ erasedThrough }) => erasedThrough);
-  const timelines = { base: 0n, refresh: async () => {}, jumps: async () => [], followedErasures };
-  const worker = rig.worker({ tables, timelines });
+  const worker = rig.worker({ tables, timelines: timelinesOf(rig) });
   for (const stream of [S, '0.other']) await ride(rig, stream, 1, 2);
   await rest(worker);
   await rig.opStore.erase(S);
