@@ -38,13 +38,13 @@ export const LENGTH: Projection<number, Change<string>> = {
 };
 
 /** Keeps the last entry of each account, after `mark`. It throws at `!`. */
-export const lastEntry = (mark: string, domain = 'event'): Reducer => ({
+export const lastEntry = (mark: string, domain = 'event', kind = 'last'): Reducer => ({
   domain,
   revision: 1,
   reduce({ seq, op }) {
     const { account, add } = JSON.parse(op.value!);
     if (add === '!') throw new RangeError('no such entry');
-    const cell = { kind: 'last', id: account, field: 'body', shape: 'register', member: '' } as const;
+    const cell = { kind, id: account, field: 'body', shape: 'register', member: '' } as const;
     const version = { rank: 0n, lamport: op.lamport, site: 0n, seq };
     const change = { ...cell, effect: 'register', rule: 'higher', value: `"${mark}${add}"`, version } as const;
     return { kind: 'folded', changes: [change] };
