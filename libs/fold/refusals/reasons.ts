@@ -1,5 +1,5 @@
 // The closed list of reasons for which a read gets a 409, each with its one wording and its fix.
-import { Fault, READS_REFUSED, REIMPORT_FIX, quoteShort } from '@tidemark/kernel';
+import { Fault, READS_REFUSED, REIMPORT_FIX, SPLIT_FOR_GOOD, quoteShort } from '@tidemark/kernel';
 import type { ParkedOp } from '@tidemark/views';
 import { parseStreamName } from '@tidemark/wire';
 import { quoted } from '@tidemark/wire/checks';
@@ -11,6 +11,9 @@ const UNPARK = 'fix that and run tidemark fold retry, or give the op up with tid
 
 const lacksReducers = (stream: string, names: readonly string[]): string =>
   `${json(stream)} was folded with reducers that this worker does not have (${names.join(', ')})`;
+
+const hasPartitions = ([table, ...partitions]: readonly string[]): string =>
+  `${table} has the partitions ${partitions[0]} to ${partitions.at(-1)}`;
 
 /**
  * These concern every reader of a kind until an operator acts (PRJ-2, PRJ-4). Each text follows READS_REFUSED, in the
@@ -101,9 +104,20 @@ const OF_REQUEST = {
     `stream ${json(stream)} has no documents of its records, because of "documents": false: ` +
     (problem ?? 'read its totals, or get its events with tidemark pull'),
 
-  /** The request cannot cover all streams of a table (PAR-6). */
-  'not-for-table': ([table, ...partitions]: readonly string[], why: string) =>
-    `${table} has the partitions ${partitions[0]} to ${partitions.at(-1)}; ${why}`,
+  // These five requests cannot cover all streams of a table (PAR-6).
+  'seq-of-table': (streams: readonly string[]) =>
+    `${hasPartitions(streams)}; each has its own seqs: use min_seq=head, or min_op`,
+  'parts-of-table': (streams: readonly string[]) =>
+    `${hasPartitions(streams)}; read the whole document, or its parts in a partition`,
+  'changes-of-table': (streams: readonly string[]) =>
+    `${hasPartitions(streams)}; their changes have no common order: poll the documents, or follow a partition`,
+  'record-spread': (streams: readonly string[]) =>
+    `${hasPartitions(streams)}; a record is in several of them, as happens if the table file has "entity": ` +
+    SPLIT_FOR_GOOD,
+  'kind-unmergeable': (streams: readonly string[], kind: string) =>
+    `${hasPartitions(streams)}; the kind ${json(kind)} is written by a reducer, and cannot be merged: ` +
+    'use a total, or read each partition',
+
   'not-for-partition': (table: string) =>
     `a projection is not read from one partition, but by the name of its table, ${table}`,
   'changes-of-follower': () => 'the log does not tell which keys of a projection with "from" change: poll its list',
