@@ -1,6 +1,7 @@
 // Reads the streams of libs/wire/emitted.ts, for the fold-worker that appends to them and the relay that erases them.
 import { highest } from '@tidemark/kernel';
 import { type EmitCause, type Op, causeIn, emittedListName, emittedTablesIn } from '@tidemark/wire';
+import type { Gap } from './lifetime.ts';
 import type { OpStore, StreamEnd } from './port.ts';
 
 type Log = Pick<OpStore, 'ends' | 'readAhead'>;
@@ -19,24 +20,28 @@ export async function readEmittedEnd(log: Log, stream: string): Promise<EmittedE
 }
 
 /**
- * Returns the cause of the newest record that came from a partition. The records of other partitions may follow it, so
- * this reads backwards, but stops at the records that are older than `sinceMs`.
+ * Returns the cause of the newest record that came from `source`. The records of other partitions may follow it, so
+ * this reads backwards, but stops at the records that are older than `sinceMs`. It passes over the ascending ranges
+ * `skipped`, which must include the jumps of restores.
  */
 export async function findCause(
   log: Log,
   stream: string,
-  partition: string,
+  source: string,
   sinceMs: number,
+  skipped: readonly Gap[],
 ): Promise<EmitCause | null> {
   const { head, erasedThrough } = await readEnd(log, stream);
-  for (let through = head; through > erasedThrough;) {
+  const below = (seq: bigint): bigint =>
+    skipped.reduceRight((at, [from, to]) => (from <= at && at <= to ? from - 1n : at), seq);
+  for (let through = below(head); through > erasedThrough;) {
     const after = highest(erasedThrough, through - PUSHED_OPS_MAX);
     const ops = await readBetween(log, stream, after, through);
-    const cause = ops.map(causeIn).findLast((candidate) => candidate?.stream === partition);
+    const cause = ops.map(causeIn).findLast((candidate) => candidate?.stream === source);
     if (cause) return cause;
-    // A page without ops was deleted, or lies in the gap of a restore, which is too wide to be searched.
+    // A page without ops was deleted.
     if (ops.length === 0 || ops.some((op) => causeIn(op) !== null && Date.parse(op.wallClock) < sinceMs)) break;
-    through = after;
+    through = below(after);
   }
   return null;
 }

@@ -1,18 +1,16 @@
 import type { Gap, OpStore, StreamLifetime } from '@tidemark/op-store';
 import type { SeqRange, StoredMark, Views } from '@tidemark/views';
 import type { Logger } from '@tidemark/kernel';
+import type { Emitter } from '../projections/emitter.ts';
 import { hasProjections } from '../projections/projections.ts';
+import type { EmitTimelines } from '../projections/stored-records.ts';
 import type { MarkSaver } from './mark-saver.ts';
 import type { Rebuilds } from './rebuilds.ts';
 import type { RowSearches } from './row-searches.ts';
 
 /** Where the seqs of a log jump because it was restored. Ops that the restore lost had seqs within a jump. */
-export interface FoldTimelines {
-  /** The end of the last known jump, or 0 if there is none. */
-  readonly base: bigint;
+export interface FoldTimelines extends EmitTimelines {
   refresh(): Promise<void>;
-  /** The known jumps of the stream that end above the seq. */
-  jumps(stream: string, after: bigint): Promise<readonly Gap[]>;
   /** Further seqs that lost ops may have had, before the last op below a jump. */
   holes?(stream: string, last: bigint): Promise<readonly Gap[]>;
   /** Tells an erasure from a deletion by retention. Both raise the floor. */
@@ -29,6 +27,7 @@ export interface RestoreOptions {
   readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly rebuilds: Rebuilds;
   readonly searches: RowSearches;
+  readonly emitter: Pick<Emitter, 'noteLostRecords'>;
 }
 
 /** Each is compared with every row of the view, and relays that take seqs by ADD leave many. */
@@ -36,8 +35,9 @@ const HOLES_MAX = 25;
 
 /**
  * Call this before a mark passes missing seqs. It returns the jumps that they touch. The mark must pass these whole:
- * within one it would seem to be at a lost op. An epoch that has a lost op is folded again (LIF-14). That is noted
- * first, so a mark above a jump needs no further comparison. Throws SearchPending if the comparison takes more turns.
+ * within one it would seem to be at a lost op. An epoch that has a lost op, or has emitted one, is folded again
+ * (LIF-14, PRJ-5). That is noted first, so a mark above a jump needs no further comparison. Throws SearchPending if the
+ * comparison takes more turns.
  */
 export async function crossJumps(
   options: RestoreOptions,
@@ -45,13 +45,14 @@ export async function crossJumps(
   mark: StoredMark,
   missing: readonly SeqRange[],
 ): Promise<SeqRange[]> {
-  const { timelines, searches, rebuilds, saver, log } = options;
+  const { timelines, searches, rebuilds, saver, emitter, log } = options;
   if (timelines === undefined || missing.length === 0) return [];
   await timelines.refresh();
   const { foldedThrough, ahead } = mark.watermark;
   const jumps = (await timelines.jumps(stream, foldedThrough))
     .map(([from, to]) => ({ from, to }))
     .filter((jump) => touches(missing, jump));
+  const hasLostRecords = jumps.length > 0 && (await emitter.noteLostRecords(stream, mark));
   for (const jump of jumps) {
     const holes = (await timelines.holes?.(stream, jump.from - 1n)) ?? [];
     const lost = [...holes.slice(-HOLES_MAX).map(([from, to]) => ({ from, to })), jump];
@@ -63,13 +64,19 @@ export async function crossJumps(
     const isRebuilt = await rebuilds.replace(stream, mark, saver);
     // `needsRebuild` would give the totals a warning that nobody can accept.
     if (!isRebuilt && hasProjections(mark.revisions)) await saver.noteLostStates(stream, mark.epoch, jump.from - 1n);
-    const outcome = isRebuilt ? ': it is rebuilt' : ', and cannot be rebuilt: ops were removed from the log';
     const fields = { stream, epoch: mark.epoch, lostAfter: String(jump.from - 1n) };
-    log.warn(fields, `the view has ops that the restored log lacks${outcome}`);
-    break;
+    log.warn(fields, `the view has ops that the restored log lacks${describeOutcome(isRebuilt)}`);
+    return jumps;
+  }
+  if (hasLostRecords) {
+    const outcome = describeOutcome(await rebuilds.replace(stream, mark, saver));
+    log.warn({ stream, epoch: mark.epoch }, `the view has emitted records that the restored log lacks${outcome}`);
   }
   return jumps;
 }
+
+const describeOutcome = (isRebuilt: boolean): string =>
+  isRebuilt ? ': it is rebuilt' : ', and cannot be rebuilt: ops were removed from the log';
 
 const touches = (ranges: readonly SeqRange[], jump: SeqRange): boolean =>
   ranges.some(({ from, to }) => to >= jump.from && from <= jump.to);

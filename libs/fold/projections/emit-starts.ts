@@ -8,9 +8,13 @@ import { highest, lowest } from '@tidemark/kernel';
 import type { RegisterChange, StoredMark, Views } from '@tidemark/views';
 import { ANY_KEY, failuresOf, mayHaveFailed } from './failures.ts';
 import { type Projections, projectedKinds } from './projections.ts';
+import { RecordTraces } from './record-trace.ts';
 
 /** Returns the seq of the first event of a key. */
 export type Starts = (key: string) => bigint;
+
+/** Whether two epochs give each event the same records. */
+export type HaveSameRules = (a: StoredMark, b: StoredMark) => boolean;
 
 const PREFIX = '(emits) ';
 const FIELD = 'body';
@@ -31,6 +35,7 @@ export const continues = (build: StoredMark, shown: StoredMark): boolean =>
 
 /** The starts of one projection in the epochs of one stream. */
 export class EmitStarts {
+  readonly traces: RecordTraces;
   readonly #views: Views;
   readonly #stream: string;
   readonly #kind: string;
@@ -39,6 +44,7 @@ export class EmitStarts {
     this.#views = views;
     this.#stream = stream;
     this.#kind = kind;
+    this.traces = new RecordTraces(views, stream, startsKindOf(kind));
   }
 
   /** Returns the starts of these keys, or null if the epoch has none. */
@@ -48,8 +54,11 @@ export class EmitStarts {
     return ofAny === undefined ? null : (key) => (rows.get(key) ?? ofAny).version.lamport;
   }
 
-  /** Returns the first events of these keys that the shown epoch has not judged, or null if it does not emit. */
-  async readUnjudged(shown: StoredMark, keys: readonly string[] = []): Promise<Starts | null> {
+  /**
+   * Returns the first events of these keys that the shown epoch has not judged, or null if it does not emit. A build
+   * with the same rules also gets those whose records a restore has lost. Other rules would repeat history there.
+   */
+  async readUnjudged(shown: StoredMark, hasSameRules: boolean, keys: readonly string[] = []): Promise<Starts | null> {
     const starts = projectedKinds(shown.revisions).includes(this.#kind) ? await this.read(shown.epoch, keys) : null;
     if (starts === null) return null;
     const failures = mayHaveFailed(shown.notes, this.#kind)
@@ -58,7 +67,11 @@ export class EmitStarts {
     const next = statesThrough(shown) + 1n;
     const failedAt = (key: string): bigint => failures?.get(key)?.version.seq ?? next;
     const lostAt = shown.notes?.lostCommits?.from ?? next;
-    return (key) => highest(starts(key), lowest(next, lostAt, failedAt(ANY_KEY), failedAt(key)));
+    const unjudged: Starts = (key) => highest(starts(key), lowest(next, lostAt, failedAt(ANY_KEY), failedAt(key)));
+    const { lostFrom } = hasSameRules ? await this.traces.read(shown.epoch) : {};
+    if (lostFrom === undefined) return unjudged;
+    // A key that had failed has caught up after the records of later events.
+    return (key) => lowest(unjudged(key), lostFrom, starts(key) < starts(ANY_KEY) ? starts(key) : lostFrom);
   }
 
   /** Of two starts of a key, the later one stays. */
@@ -73,22 +86,34 @@ export class EmitStarts {
   }
 
   /** Stores in the build what `readUnjudged` returns. */
-  async handOver(shown: StoredMark, build: StoredMark): Promise<void> {
-    const ofAny = await this.readUnjudged(shown);
+  async handOver(shown: StoredMark, build: StoredMark, hasSameRules: boolean): Promise<void> {
+    const ofAny = await this.readUnjudged(shown, hasSameRules);
     if (ofAny === null) return;
     for (const kind of [failuresOf(this.#kind), startsKindOf(this.#kind)]) {
       let after: string | null = null;
       do {
         const page = await this.#views.documents(this.#stream, kind, after, PAGE_KEYS);
         const keys = page.documents.map(({ id }) => id);
-        const starts = (await this.readUnjudged(shown, keys)) ?? ofAny;
+        const starts = (await this.readUnjudged(shown, hasSameRules, keys)) ?? ofAny;
         const earlier = keys.filter((key) => starts(key) < ofAny(ANY_KEY));
         await this.write(build.epoch, earlier, starts);
         after = page.next;
       } while (after !== null);
     }
+    if (hasSameRules) await this.#handOverTrace(shown, build);
     // After another worker's switch, the pages were those of the wrong epoch.
     if ((await this.#views.mark(this.#stream))?.epoch === shown.epoch) await this.write(build.epoch, [ANY_KEY], ofAny);
+  }
+
+  /** Returns the first event from which the epoch's rules have been the same, or null if it does not emit. */
+  async readSince(epoch: number): Promise<bigint | null> {
+    return (await this.traces.read(epoch)).since ?? (await this.read(epoch))?.(ANY_KEY) ?? null;
+  }
+
+  async #handOverTrace(shown: StoredMark, build: StoredMark): Promise<void> {
+    const [{ newest }, since] = [await this.traces.read(shown.epoch), await this.readSince(shown.epoch)];
+    if (since !== null) await this.traces.write(build.epoch, 'since', since);
+    if (newest !== undefined) await this.traces.write(build.epoch, 'newest', newest);
   }
 }
 
@@ -101,13 +126,15 @@ export async function handOverStarts(
   ours: Projections,
   stream: string,
   build: StoredMark,
+  haveSameRules: HaveSameRules,
 ): Promise<void> {
   const emitting = ours.ofEpoch(build.revisions)?.filter(({ emit }) => emit !== undefined);
   // A worker without the build's code cannot tell which kinds emit.
   const kinds = emitting?.map(({ kind }) => kind) ?? projectedKinds(build.revisions);
   const shown = kinds.length > 0 ? await views.mark(stream) : null;
   if (shown === null || shown.epoch >= build.epoch || !continues(build, shown)) return;
-  for (const kind of kinds) await new EmitStarts(views, stream, kind).handOver(shown, build);
+  for (const kind of kinds)
+    await new EmitStarts(views, stream, kind).handOver(shown, build, haveSameRules(shown, build));
 }
 
 const withAny = (keys: readonly string[]): string[] => [...new Set([ANY_KEY, ...keys])];

@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { type Clock, Fault, LruMap } from '@tidemark/kernel';
+import { type Clock, Fault, LruMap, highest } from '@tidemark/kernel';
 import {
   ErasedMeanwhile,
   type Layouts,
@@ -62,8 +62,11 @@ export class EmittedTables {
     this.#options = options;
   }
 
-  /** Stores the records in their order. It is idempotent, and after a fault the first ones may be stored. */
-  async append(source: string, mark: StoredMark, kind: string, records: readonly EmittedRecord[]): Promise<void> {
+  /**
+   * Stores the records in their order, and returns their highest seq. It is idempotent, and after a fault the first
+   * ones may be stored.
+   */
+  async append(source: string, mark: StoredMark, kind: string, records: readonly EmittedRecord[]): Promise<bigint> {
     const { openEmitLog, timelines, clock } = this.#options;
     if (openEmitLog === undefined) throw new Fault('misconfigured', 'this process does not append to the log');
     const log = await openEmitLog();
@@ -78,8 +81,12 @@ export class EmittedTables {
       return { ...emittedOp(emittedTable(kind), idOf(opId, key), text, cause, now), seenFloor };
     });
     try {
-      for (let at = 0; at < ops.length; at += APPEND_OPS_MAX)
-        await log.append(emittedStreamOf(source, kind), ops.slice(at, at + APPEND_OPS_MAX));
+      let newest = 0n;
+      for (let at = 0; at < ops.length; at += APPEND_OPS_MAX) {
+        const outcomes = await log.append(emittedStreamOf(source, kind), ops.slice(at, at + APPEND_OPS_MAX));
+        newest = highest(newest, ...outcomes.map(({ seq }) => seq));
+      }
+      return newest;
     } catch (thrown) {
       this.#seen.delete(name);
       throw thrown instanceof ErasedMeanwhile ? new Fault('unavailable', 'that table has just been erased') : thrown;

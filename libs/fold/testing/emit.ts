@@ -1,3 +1,4 @@
+import type { FoldTimelines } from '../epochs/restores.ts';
 import type { Projection } from '../projections/projection.ts';
 import { ACCOUNT, type Entry, ProjectionRig } from './projections.ts';
 
@@ -14,6 +15,27 @@ export class EmitRig extends ProjectionRig {
   /** Paused projections wait before each attempt, so this takes more turns. */
   override async run(): Promise<void> {
     for (let round = 0; round < 3; round++) await super.run();
+  }
+
+  /** Begins a timeline in which these streams end at the given seqs. Returns it as a worker's option. */
+  restore(ends: Readonly<Record<string, bigint>>): FoldTimelines {
+    const base = 1_000_000n;
+    for (const [stream, { ops, seqs }] of this.opLog.streams) {
+      for (const { op } of ops.splice(Number(ends[stream] ?? ops.length))) seqs.delete(op.opId);
+      this.opStore.givenHeads.set(stream, base);
+    }
+    const endOf = (stream: string): bigint =>
+      this.opLog.streams.get(stream)?.ops.findLast(({ seq }) => seq < base)?.seq ?? 0n;
+    // Only the fold takes the base for the head of a stream.
+    const readEnds = this.opStore.ends.bind(this.opStore);
+    this.opStore.ends = async (streams) =>
+      (await readEnds(streams)).map((end) => (end.head === base ? { ...end, head: endOf(end.stream) } : end));
+    return {
+      base,
+      refresh: async () => {},
+      jumps: async (stream, after) => (after < base ? [[endOf(stream) + 1n, base]] : []),
+      lostAfter: async (stream, cursor) => (cursor > endOf(stream) && cursor < base ? endOf(stream) : null),
+    };
   }
 
   /** The records of `emitting` in the order of the log, separated by spaces. */

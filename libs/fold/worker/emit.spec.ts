@@ -203,6 +203,82 @@ describe('PRJ-5: no rebuild repeats history', () => {
   });
 });
 
+describe('PRJ-5: views that are kept through a restore emit the records that the log has lost', () => {
+  /** Restores the log to so many events and records, and starts a worker with the same code. */
+  async function restore(rig: EmitRig, events: number, records: number, module = emitting(), digest = 'a') {
+    for (const workerId of rig.living.keys()) await rig.stop(workerId);
+    const timelines = rig.restore({ [STREAM]: BigInt(events), [EMITTED]: BigInt(records) });
+    await rig.announce(STREAM);
+    const deployed = rig.start('restored', module, digest, { timelines });
+    await rig.run();
+    return deployed;
+  }
+
+  test.each([
+    ['with later events', 3, 1, 'a1 b2 a13'],
+    ['although it has lost no event', 4, 1, 'a1 b2 a13 a134'],
+    ['if it has lost them all', 4, 0, 'a1 b2 a13 a134'],
+  ])('%s', async (_, events, records, told) => {
+    const rig = await running('a1 b2 a3 a4');
+    const { read } = await restore(rig, events, records);
+    expect([rig.told(), await read('account', 'b')]).toEqual([told, '2']);
+  });
+
+  test('before those of events that the views had not reached', async () => {
+    const rig = await running('a1 a2');
+    await rig.post('a3');
+    await restore(rig, 3, 1);
+    expect(rig.told()).toBe('a1 a12 a123');
+  });
+
+  test('also after a rebuild for another total', async () => {
+    const rig = await running('a1 a2');
+    rig.setFile(STREAM, { revision: 2, totals: [aTotal('other')] });
+    await rig.run();
+    await restore(rig, 2, 0);
+    expect(rig.told()).toBe('a1 a12');
+  });
+
+  test('and those with which a repaired key has caught up', async () => {
+    const rig = await running('a! a1 b2');
+    await restart(rig, emitting('', TOLERANT), 'b');
+    await restore(rig, 3, 1, emitting('', TOLERANT), 'b');
+    expect(rig.told()).toBe('b2 a!1');
+  });
+
+  test('but none for an event that other code has judged', async () => {
+    const rig = await running('a1 ax');
+    await restart(rig, emitting('', LETTERS), 'b', 'ay');
+    await restore(rig, 3, 1, emitting('', LETTERS), 'b');
+    expect(rig.told()).toBe('a1 a1xy+');
+  });
+
+  test('and none by other code that comes with the restore', async () => {
+    const rig = await running('a1 ax a2');
+    await restore(rig, 2, 1, emitting('', LETTERS), 'b');
+    expect(rig.told()).toBe('a1');
+  });
+
+  test('while a restore that has lost nothing causes no rebuild', async () => {
+    const rig = await running('a1 a2');
+    await restore(rig, 2, 2);
+    expect([await send(rig, 'a3'), await rig.epochsOf()]).toEqual(['a1 a12 a123', [1, undefined]]);
+  });
+
+  test('and a log that cannot be folded again keeps its states readable, with a warning in the log', async () => {
+    const rig = await running('a1 a2');
+    rig.opLog.floors.set(STREAM, 1n);
+    await rig.stop('old');
+    const [log, timelines] = [{ info() {}, warn: jest.fn() }, rig.restore({ [EMITTED]: 1n })];
+    const { read } = rig.start('restored', emitting(), 'a', { log, timelines });
+    expect([await send(rig, 'a3'), await read('account', 'a')]).toEqual(['a1 a123', '123']);
+    expect(log.warn).toHaveBeenCalledWith(
+      expect.anything(),
+      expect.stringMatching(/emitted records .* cannot be rebuilt/),
+    );
+  });
+});
+
 describe('PRJ-5: a refused state emits nothing, and its repair emits what was held back', () => {
   test('a key that has failed in fold', async () => {
     const rig = await running('a1 a! a2 b1');

@@ -8,6 +8,7 @@ import { query } from '../testing/postgres-address.ts';
 import { SECRET } from '../testing/receiver.ts';
 import { type Servers, startServers } from '../testing/servers.ts';
 import { buildServices } from '../testing/service-process.ts';
+import { copyStores } from '../testing/stores.ts';
 
 const EMITTED = '0.spent_emitted';
 const MAY_EMIT = { AWS_ACCESS_KEY_ID: roleKey(['FoldWorker', 'FoldWorkerEmit']) };
@@ -97,6 +98,29 @@ test.each(STORES)('PRJ-5: on %s, records come once through a kill, an edit, a re
 
   await send(site, 'd');
   await untilPasses(async () => expect(await site.tidemark('pull', '0.renamed_emitted')).toContain('d1'));
+});
+
+test('PRJ-5: on DynamoDB, views that are kept through a restore emit a record that the backup lacks', async () => {
+  await using site = await CallsSite.on('dynamodb', servers);
+  await prepare(site);
+  await site.start(['relay', 'ingest']);
+  await startWorker(site);
+  await send(site, 'aa');
+  await expectTold(site, 'a2');
+  await site.stop(['fold-worker']);
+  await send(site, 'aa');
+  await untilPasses(async () => expect(await headOf(site, '0.calls')).toMatchObject({ head: 4 }));
+  const putBack = await copyStores(site);
+  await startWorker(site);
+  await site.get('fold-worker', '/v1/streams/0.calls/documents/spent?min_seq=head&wait=55');
+
+  await site.stop();
+  await site.tidemark('restore', ...(await putBack(true)));
+  await site.start(['relay', 'ingest']);
+  await startWorker(site);
+  await send(site, 'aa');
+  await untilPasses(async () => expect(await site.tidemark('pull', EMITTED)).toContain('a6'));
+  expect((await site.tidemark('pull', EMITTED)).match(/a\d(?=")/g)).toEqual(['a2', 'a4', 'a6']);
 });
 
 test('PRJ-5: --replace says that it emits again, and a consumer gets the records under their earlier ids', async () => {

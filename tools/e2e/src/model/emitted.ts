@@ -41,7 +41,7 @@ export class Emitted {
     [this.#backup, this.#versionsOfBackup] = [this.#checked, [...this.#versions]];
   }
 
-  /** Views that outlast the restore have judged sales whose records were stored after the backup. */
+  /** Newer views cannot emit a record that the backup lacks, if the code or the voids have changed since. */
   restore(saved: readonly Entry[]): void {
     const unsure = new Set([...this.#backup.unsure, ...saved.map(({ amount }) => amount)]);
     this.#checked = { ...this.#backup, unsure };

@@ -1,0 +1,44 @@
+import type { Views } from '@tidemark/views';
+
+/**
+ * What an epoch knows of its records in the log. Views that are kept through a restore can have judged an event whose
+ * record the restored log lacks, and nothing else would show that (PRJ-5). Each member is a seq.
+ */
+export interface RecordTrace {
+  /** The newest record in the emitted table, or the base of the last timeline whose losses were noted. */
+  readonly newest?: bigint;
+  /** The first event that earlier epochs with the same code and voids have judged. */
+  readonly since?: bigint;
+  /** A restore has lost the records from this event on, so a build with the same code and voids judges it again. */
+  readonly lostFrom?: bigint;
+}
+
+const FIELD = 'records';
+const MEMBERS = ['newest', 'since', 'lostFrom'] as const;
+
+/** The traces of one projection in the epochs of one stream. Each member is a row beside the starts. */
+export class RecordTraces {
+  readonly #views: Views;
+  readonly #stream: string;
+  readonly #startsKind: string;
+
+  constructor(views: Views, stream: string, startsKind: string) {
+    this.#views = views;
+    this.#stream = stream;
+    this.#startsKind = startsKind;
+  }
+
+  async read(epoch: number): Promise<RecordTrace> {
+    const rows = await this.#views.registers(this.#stream, epoch, this.#startsKind, FIELD, MEMBERS);
+    return Object.fromEntries([...rows].map(([member, { value }]) => [member, BigInt(value)]));
+  }
+
+  /** Of two values, that with the higher `order` stays. */
+  async write(epoch: number, member: keyof RecordTrace, seq: bigint, order = seq): Promise<void> {
+    const cell = { kind: this.#startsKind, id: member, field: FIELD, shape: 'register', member: '' } as const;
+    const version = { rank: 0n, lamport: order, site: 0n, seq: 0n };
+    await this.#views.apply(this.#stream, epoch, [
+      { ...cell, effect: 'register', value: String(seq), rule: 'higher', version },
+    ]);
+  }
+}
