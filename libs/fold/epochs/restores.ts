@@ -10,7 +10,6 @@ import type { RowSearches } from './row-searches.ts';
 
 /** Where the seqs of a log jump because it was restored. Ops that the restore lost had seqs within a jump. */
 export interface FoldTimelines extends EmitTimelines {
-  refresh(): Promise<void>;
   /** Further seqs that lost ops may have had, before the last op below a jump. */
   holes?(stream: string, last: bigint): Promise<readonly Gap[]>;
   /** Tells an erasure from a deletion by retention. Both raise the floor. */
@@ -27,7 +26,7 @@ export interface RestoreOptions {
   readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly rebuilds: Rebuilds;
   readonly searches: RowSearches;
-  readonly emitter: Pick<Emitter, 'noteLostRecords'>;
+  readonly emitter: Pick<Emitter, 'repairLosses'>;
 }
 
 /** Each is compared with every row of the view, and relays that take seqs by ADD leave many. */
@@ -45,14 +44,14 @@ export async function crossJumps(
   mark: StoredMark,
   missing: readonly SeqRange[],
 ): Promise<SeqRange[]> {
-  const { timelines, searches, rebuilds, saver, emitter, log } = options;
+  const { timelines, searches, rebuilds, saver, log } = options;
   if (timelines === undefined || missing.length === 0) return [];
   await timelines.refresh();
   const { foldedThrough, ahead } = mark.watermark;
   const jumps = (await timelines.jumps(stream, foldedThrough))
     .map(([from, to]) => ({ from, to }))
     .filter((jump) => touches(missing, jump));
-  const hasLostRecords = jumps.length > 0 && (await emitter.noteLostRecords(stream, mark));
+  if (jumps.length > 0 && hasProjections(mark.revisions)) await rebuildForLostRecords(options, stream);
   for (const jump of jumps) {
     const holes = (await timelines.holes?.(stream, jump.from - 1n)) ?? [];
     const lost = [...holes.slice(-HOLES_MAX).map(([from, to]) => ({ from, to })), jump];
@@ -66,13 +65,22 @@ export async function crossJumps(
     if (!isRebuilt && hasProjections(mark.revisions)) await saver.noteLostStates(stream, mark.epoch, jump.from - 1n);
     const fields = { stream, epoch: mark.epoch, lostAfter: String(jump.from - 1n) };
     log.warn(fields, `the view has ops that the restored log lacks${describeOutcome(isRebuilt)}`);
-    return jumps;
-  }
-  if (hasLostRecords) {
-    const outcome = describeOutcome(await rebuilds.replace(stream, mark, saver));
-    log.warn({ stream, epoch: mark.epoch }, `the view has emitted records that the restored log lacks${outcome}`);
+    break;
   }
   return jumps;
+}
+
+/** A running build is replaced too, because it may have passed the events of those records. */
+async function rebuildForLostRecords(options: RestoreOptions, stream: string): Promise<void> {
+  const { views, emitter, rebuilds, saver, log } = options;
+  const shown = await views.mark(stream);
+  if (shown === null) return;
+  await emitter.repairLosses(stream, shown, async () => {
+    const build = await views.build(stream);
+    if (build !== null) await rebuilds.replace(stream, build, saver);
+    const outcome = describeOutcome(await rebuilds.replace(stream, shown, saver));
+    log.warn({ stream, epoch: shown.epoch }, `the view has emitted records that the restored log lacks${outcome}`);
+  });
 }
 
 const describeOutcome = (isRebuilt: boolean): string =>

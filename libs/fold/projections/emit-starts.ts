@@ -68,10 +68,11 @@ export class EmitStarts {
     const failedAt = (key: string): bigint => failures?.get(key)?.version.seq ?? next;
     const lostAt = shown.notes?.lostCommits?.from ?? next;
     const unjudged: Starts = (key) => highest(starts(key), lowest(next, lostAt, failedAt(ANY_KEY), failedAt(key)));
-    const { lostFrom } = hasSameRules ? await this.traces.read(shown.epoch) : {};
+    const { lostFrom, since = 0n } = hasSameRules ? await this.traces.read(shown.epoch) : {};
     if (lostFrom === undefined) return unjudged;
-    // A key that had failed has caught up after the records of later events.
-    return (key) => lowest(unjudged(key), lostFrom, starts(key) < starts(ANY_KEY) ? starts(key) : lostFrom);
+    // A key that had failed has caught up after the records of later events. An erasure since then has raised `since`.
+    const hasCaughtUp = (key: string): boolean => starts(key) < starts(ANY_KEY) && since <= starts(ANY_KEY);
+    return (key) => lowest(lostFrom, hasCaughtUp(key) ? starts(key) : unjudged(key));
   }
 
   /** Of two starts of a key, the later one stays. */
@@ -105,15 +106,15 @@ export class EmitStarts {
     if ((await this.#views.mark(this.#stream))?.epoch === shown.epoch) await this.write(build.epoch, [ANY_KEY], ofAny);
   }
 
-  /** Returns the first event from which the epoch's rules have been the same, or null if it does not emit. */
-  async readSince(epoch: number): Promise<bigint | null> {
-    return (await this.traces.read(epoch)).since ?? (await this.read(epoch))?.(ANY_KEY) ?? null;
+  /** Returns the first event that a build with the same rules may judge again, or 0 if the epoch does not emit. */
+  async readSince(epoch: number): Promise<bigint> {
+    return (await this.traces.read(epoch)).since ?? (await this.read(epoch))?.(ANY_KEY) ?? 0n;
   }
 
   async #handOverTrace(shown: StoredMark, build: StoredMark): Promise<void> {
-    const [{ newest }, since] = [await this.traces.read(shown.epoch), await this.readSince(shown.epoch)];
-    if (since !== null) await this.traces.write(build.epoch, 'since', since);
-    if (newest !== undefined) await this.traces.write(build.epoch, 'newest', newest);
+    const trace = { ...(await this.traces.read(shown.epoch)), since: await this.readSince(shown.epoch) };
+    for (const member of ['newest', 'timeline', 'since'] as const)
+      if (trace[member]) await this.traces.write(build.epoch, member, trace[member]);
   }
 }
 

@@ -36,6 +36,15 @@ interface Seen {
   readonly seenFloor: bigint;
   /** See `EmitCause`. */
   readonly erasedThrough: bigint;
+  /** The end of the emitted table's own last erasure, or 0. */
+  readonly ownErasure: bigint;
+}
+
+export interface AppendedRecords extends Pick<Seen, 'ownErasure'> {
+  /** The highest seq of the records. */
+  readonly newest: bigint;
+  /** The seq of the event that caused the first one. */
+  readonly firstCause: bigint;
 }
 
 const APPEND_OPS_MAX = 500;
@@ -62,11 +71,13 @@ export class EmittedTables {
     this.#options = options;
   }
 
-  /**
-   * Stores the records in their order, and returns their highest seq. It is idempotent, and after a fault the first
-   * ones may be stored.
-   */
-  async append(source: string, mark: StoredMark, kind: string, records: readonly EmittedRecord[]): Promise<bigint> {
+  /** Stores one or more records in their order. It is idempotent, and after a fault the first ones may be stored. */
+  async append(
+    source: string,
+    mark: StoredMark,
+    kind: string,
+    records: readonly EmittedRecord[],
+  ): Promise<AppendedRecords> {
     const { openEmitLog, timelines, clock } = this.#options;
     if (openEmitLog === undefined) throw new Fault('misconfigured', 'this process does not append to the log');
     const log = await openEmitLog();
@@ -74,7 +85,7 @@ export class EmittedTables {
     const name = JSON.stringify([source, mark.epoch, kind, String(timelines?.base)]);
     const seen = this.#seen.get(name) ?? (await this.#prepare(log, source, mark, kind));
     this.#seen.set(name, seen);
-    const { seenFloor, erasedThrough } = seen;
+    const { seenFloor, erasedThrough, ownErasure } = seen;
     const now = new Date(clock.now()).toISOString();
     const ops = records.map(({ opId, seq, key, text }) => {
       const cause = { stream: source, seq, erasedThrough };
@@ -86,7 +97,7 @@ export class EmittedTables {
         const outcomes = await log.append(emittedStreamOf(source, kind), ops.slice(at, at + APPEND_OPS_MAX));
         newest = highest(newest, ...outcomes.map(({ seq }) => seq));
       }
-      return newest;
+      return { newest, firstCause: records[0]!.seq, ownErasure };
     } catch (thrown) {
       this.#seen.delete(name);
       throw thrown instanceof ErasedMeanwhile ? new Fault('unavailable', 'that table has just been erased') : thrown;
@@ -98,7 +109,7 @@ export class EmittedTables {
     const stream = emittedStreamOf(source, kind);
     await this.#list(log, source, emittedTable(kind));
     const seenFloor = await log.floor(stream);
-    const { head, cause } = await readEmittedEnd(log, stream);
+    const { head, cause, erasedThrough: ownErasure } = await readEmittedEnd(log, stream);
     const ends = await log.ends(await this.#options.layouts.streamsOf(source));
     const erasedThrough = sumErasures(ends);
     if (ends.find((end) => end.stream === folded)!.erasedThrough > (mark.notes?.erasedThrough ?? 0n)) {
@@ -114,7 +125,7 @@ export class EmittedTables {
       const fix = `if that lasts, run tidemark erase ${stream}`;
       throw new Fault('unavailable', `the erasure of ${source} has not reached that table yet: ${fix}`);
     }
-    return { seenFloor, erasedThrough };
+    return { seenFloor, erasedThrough, ownErasure };
   }
 
   async #list(log: EmitLog, source: string, table: string): Promise<void> {

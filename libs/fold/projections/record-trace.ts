@@ -5,16 +5,18 @@ import type { Views } from '@tidemark/views';
  * record the restored log lacks, and nothing else would show that (PRJ-5). Each member is a seq.
  */
 export interface RecordTrace {
-  /** The newest record in the emitted table, or the base of the last timeline whose losses were noted. */
+  /** The newest record in the emitted table. */
   readonly newest?: bigint;
-  /** The first event that earlier epochs with the same code and voids have judged. */
+  /** The base of the last timeline whose loss was dealt with. */
+  readonly timeline?: bigint;
+  /** The first event that may be judged again. Earlier ones had other code or voids, or their records were erased. */
   readonly since?: bigint;
   /** A restore has lost the records from this event on, so a build with the same code and voids judges it again. */
   readonly lostFrom?: bigint;
 }
 
 const FIELD = 'records';
-const MEMBERS = ['newest', 'since', 'lostFrom'] as const;
+const MEMBERS = ['newest', 'timeline', 'since', 'lostFrom'] as const;
 
 /** The traces of one projection in the epochs of one stream. Each member is a row beside the starts. */
 export class RecordTraces {

@@ -4,12 +4,14 @@ import { type Gap, type Layouts, type OpStore, findCause, sumErasures } from '@t
 import type { StoredMark, Views } from '@tidemark/views';
 import { I64_MAX, withoutPartition } from '@tidemark/wire';
 import { EmitStarts } from './emit-starts.ts';
-import { emittedStreamOf } from './emitted-tables.ts';
+import { type AppendedRecords, emittedStreamOf } from './emitted-tables.ts';
 import { projectedKinds } from './projections.ts';
+import type { RecordTraces } from './record-trace.ts';
 
 export interface EmitTimelines {
   /** The end of the last known jump, or 0 if there is none. */
   readonly base: bigint;
+  refresh(): Promise<void>;
   /** The known jumps of the stream that end above the seq. */
   jumps(stream: string, after: bigint): Promise<readonly Gap[]>;
   /** The seq after which a restore has lost ops that a reader with this cursor had, or null. */
@@ -27,41 +29,64 @@ export interface StoredRecordsOptions {
 const SKEW_MS = 60_000;
 
 /**
- * Call it before the mark passes a jump. Returns true if the restore has lost records of the epoch, which only a
- * rebuild can compute again. It notes for that rebuild where they begin.
+ * Call it after an append, and before the states are stored. Returns false if a restore has lost earlier records: the
+ * trace then stays as it is, because it is the only sign of that.
  */
-export async function noteLostRecords(
+export async function traceRecords(
   options: StoredRecordsOptions,
   stream: string,
-  mark: StoredMark,
+  shown: StoredMark,
+  kind: string,
+  { newest, firstCause, ownErasure }: AppendedRecords,
 ): Promise<boolean> {
-  const base = options.timelines?.base ?? 0n;
-  let hasLoss = false;
-  for (const kind of projectedKinds(mark.revisions)) {
-    const starts = new EmitStarts(options.views, stream, kind);
-    const lostAfter = await findLoss(options, stream, mark, kind);
-    if (lostAfter !== null) {
-      const cause = await findNewestCause(options, stream, mark, kind, [[lostAfter + 1n, I64_MAX]]);
-      const since = (await starts.readSince(mark.epoch)) ?? 0n;
-      await starts.traces.write(mark.epoch, 'lostFrom', highest(cause, since), base);
-      await starts.traces.write(mark.epoch, 'newest', base);
-    }
-    // An earlier attempt may have noted the loss, and then failed.
-    hasLoss ||= (await starts.traces.read(mark.epoch)).lostFrom !== undefined;
-  }
-  return hasLoss;
+  // The append may have been the first in a timeline that this worker does not know yet.
+  await options.timelines?.refresh();
+  if ((await findLoss(options, stream, shown, kind)) !== null) return false;
+  const starts = new EmitStarts(options.views, stream, kind);
+  const { traces } = starts;
+  const followsErasure = ownErasure > 0n && ((await traces.read(shown.epoch)).newest ?? 0n) <= ownErasure;
+  if (followsErasure)
+    await traces.write(shown.epoch, 'since', highest(firstCause, await starts.readSince(shown.epoch)));
+  await traces.write(shown.epoch, 'newest', newest);
+  return true;
 }
 
-/** Returns the seq of the emitted table after which a restore has lost records of the epoch, unless that is noted. */
+/**
+ * Call it before any epoch of the stream passes a jump. If the restore has lost records of the shown epoch, it notes
+ * where they begin, and then calls `rebuild`. Only a build that begins after that note can compute them again.
+ */
+export async function repairLosses(
+  options: StoredRecordsOptions,
+  stream: string,
+  shown: StoredMark,
+  rebuild: () => Promise<void>,
+): Promise<void> {
+  const base = options.timelines?.base ?? 0n;
+  const noted: RecordTraces[] = [];
+  for (const kind of projectedKinds(shown.revisions)) {
+    const lostAfter = await findLoss(options, stream, shown, kind);
+    if (lostAfter === null) continue;
+    const starts = new EmitStarts(options.views, stream, kind);
+    const cause = await findNewestCause(options, stream, shown, kind, [[lostAfter + 1n, I64_MAX]]);
+    const since = await starts.readSince(shown.epoch);
+    await starts.traces.write(shown.epoch, 'lostFrom', highest(cause, since), base);
+    noted.push(starts.traces);
+  }
+  if (noted.length > 0) await rebuild();
+  // This comes last, so that all is done again after a crash.
+  for (const traces of noted) await traces.write(shown.epoch, 'timeline', base);
+}
+
+/** Returns the seq of the emitted table after which a restore has lost records, until `repairLosses` has ended. */
 export async function findLoss(
   { views, timelines }: StoredRecordsOptions,
   stream: string,
-  mark: StoredMark,
+  shown: StoredMark,
   kind: string,
 ): Promise<bigint | null> {
-  if (timelines?.lostAfter === undefined || mark.watermark.foldedThrough >= timelines.base) return null;
-  const { newest } = await new EmitStarts(views, stream, kind).traces.read(mark.epoch);
-  return newest === undefined ? null : timelines.lostAfter(emittedStreamOf(stream, kind), newest);
+  if (timelines?.lostAfter === undefined || shown.watermark.foldedThrough >= timelines.base) return null;
+  const { newest, timeline = 0n } = await new EmitStarts(views, stream, kind).traces.read(shown.epoch);
+  return newest === undefined ? null : timelines.lostAfter(emittedStreamOf(stream, kind), highest(newest, timeline));
 }
 
 /**

@@ -17,15 +17,15 @@ export class EmitRig extends ProjectionRig {
     for (let round = 0; round < 3; round++) await super.run();
   }
 
-  /** Begins a timeline in which these streams end at the given seqs. Returns it as a worker's option. */
-  restore(ends: Readonly<Record<string, bigint>>): FoldTimelines {
+  /** Begins a timeline in which these streams have only so many ops. Returns it as a worker's option. */
+  restore(counts: Readonly<Record<string, number>>): FoldTimelines {
     const base = 1_000_000n;
     for (const [stream, { ops, seqs }] of this.opLog.streams) {
-      for (const { op } of ops.splice(Number(ends[stream] ?? ops.length))) seqs.delete(op.opId);
+      for (const { op } of ops.splice(counts[stream] ?? ops.length)) seqs.delete(op.opId);
       this.opStore.givenHeads.set(stream, base);
     }
     const endOf = (stream: string): bigint =>
-      this.opLog.streams.get(stream)?.ops.findLast(({ seq }) => seq < base)?.seq ?? 0n;
+      this.opLog.streams.get(stream)?.ops.findLast(({ seq }) => seq < base)?.seq ?? this.opLog.erased.get(stream) ?? 0n;
     // Only the fold takes the base for the head of a stream.
     const readEnds = this.opStore.ends.bind(this.opStore);
     this.opStore.ends = async (streams) =>

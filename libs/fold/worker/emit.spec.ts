@@ -207,7 +207,7 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
   /** Restores the log to so many events and records, and starts a worker with the same code. */
   async function restore(rig: EmitRig, events: number, records: number, module = emitting(), digest = 'a') {
     for (const workerId of rig.living.keys()) await rig.stop(workerId);
-    const timelines = rig.restore({ [STREAM]: BigInt(events), [EMITTED]: BigInt(records) });
+    const timelines = rig.restore({ [STREAM]: events, [EMITTED]: records });
     await rig.announce(STREAM);
     const deployed = rig.start('restored', module, digest, { timelines });
     await rig.run();
@@ -237,6 +237,59 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
     await rig.run();
     await restore(rig, 2, 0);
     expect(rig.told()).toBe('a1 a12');
+  });
+
+  test('also if another total comes with the restore', async () => {
+    const rig = await running('a1 a2');
+    rig.setFile(STREAM, { revision: 2, totals: [aTotal('other')] });
+    await restore(rig, 2, 0);
+    expect(rig.told()).toBe('a1 a12');
+  });
+
+  test('also if a rebuild had passed their events already', async () => {
+    const rig = await running(`a1 a2 ${'bx '.repeat(100).trim()}`);
+    rig.setFile(STREAM, { revision: 2, totals: [aTotal('other')] });
+    while (!(await rig.views.build(STREAM))?.watermark.foldedThrough) await rig.living.get('old')!.worker.tick();
+    await restore(rig, 102, 0);
+    expect(rig.told()).toBe('a1 a12');
+  });
+
+  test('in their order, also while a large view is searched for lost ops', async () => {
+    const rig = await running('a1 a2');
+    await rig.stop('old');
+    await rig.post('a3');
+    const searchRows: typeof rig.views.searchRows = async (_stream, _epoch, _seqs, after) => {
+      await rig.time.advance(10_000);
+      return after === null ? { kind: 'more', next: 'a' } : { kind: 'none' };
+    };
+    const options = { timelines: rig.restore({ [EMITTED]: 1 }), views: replacing(rig.views, { searchRows }) };
+    rig.start('restored', emitting(), 'a', options);
+    await rig.run();
+    expect(rig.told()).toBe('a1 a12 a123');
+  });
+
+  test('also if the worker appends a record before it has heard of the restore', async () => {
+    const rig = await running('a1 a2');
+    await rig.stop('old');
+    await rig.post('b3');
+    const known = rig.restore({ [EMITTED]: 1 });
+    rig.opStore.givenHeads.delete(STREAM);
+    const timelines = { ...known, base: 0n, refresh: async () => void (timelines.base = known.base) };
+    const { worker } = rig.start('restored', emitting(), 'a', { timelines });
+    await rig.run();
+    rig.opStore.givenHeads.set(STREAM, known.base);
+    worker.sweepNow();
+    await rig.run();
+    expect(rig.told()).toBe('a1 b3 a12');
+  });
+
+  test('but none that were erased', async () => {
+    const rig = await running('a! a1 b2');
+    await restart(rig, emitting('', TOLERANT), 'b', 'b3');
+    await rig.opStore.erase(EMITTED);
+    expect(await send(rig, 'b4')).toBe('b234');
+    await restore(rig, 5, 0, emitting('', TOLERANT), 'b');
+    expect(rig.told()).toBe('b234');
   });
 
   test('and those with which a repaired key has caught up', async () => {
@@ -269,7 +322,7 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
     const rig = await running('a1 a2');
     rig.opLog.floors.set(STREAM, 1n);
     await rig.stop('old');
-    const [log, timelines] = [{ info() {}, warn: jest.fn() }, rig.restore({ [EMITTED]: 1n })];
+    const [log, timelines] = [{ info() {}, warn: jest.fn() }, rig.restore({ [EMITTED]: 1 })];
     const { read } = rig.start('restored', emitting(), 'a', { log, timelines });
     expect([await send(rig, 'a3'), await read('account', 'a')]).toEqual(['a1 a123', '123']);
     expect(log.warn).toHaveBeenCalledWith(
