@@ -55,6 +55,8 @@ test.concurrent.each<Plan>([
     await drill.switchTo(released);
   });
   await drill.expectEachEventOnce();
+  if (plan.usesNewFeatures)
+    expect((await site.tidemark('pull', '0.keyed', '--json')).match(/"op_id"/g)).toHaveLength(6);
 });
 
 class Drill {
