@@ -12,11 +12,15 @@ jest.setTimeout(300_000);
 beforeAll(buildServices);
 
 /** The events are folded, and then lost with the log's `-wal` file. Only ingest keeps running. */
-async function sendAndLose(site: MeteredSite, events: readonly number[]): Promise<void> {
+async function sendAndLose(site: MeteredSite, events: readonly number[], { losesStart = false } = {}): Promise<void> {
   // The last process that closes the log moves its commits into the main file.
   await site.stop(['fold-worker']);
   await site.stop(['relay']);
   await site.start(['relay', 'fold-worker']);
+  if (!losesStart) {
+    using log = new DatabaseSync(path.join(site.data, 'relay.sqlite'), { timeout: 10_000 });
+    log.exec('PRAGMA wal_checkpoint(TRUNCATE)');
+  }
   await site.send(events);
   await site.usage();
   await site.kill('relay');
@@ -53,6 +57,22 @@ test('LIF-28: a backlog does not hide a lost -wal file, and the advice ends with
   const accepting = [...INVOICE, '--accept', 'restores=1'];
   for (const command of [accepting, ['doctor', '--strict'], ['log', 'verify', '--views']])
     await site.tidemark(...command);
+});
+
+test("LIF-12: a lost -wal file that had the relay's start counts as a restore, and the resend is exact", async () => {
+  await using site = new MeteredSite();
+  await site.start();
+  await site.send(range(0, 100));
+  await site.usage();
+  await sendAndLose(site, range(100, 200), { losesStart: true });
+
+  await site.send(range(200, 450));
+  await site.start(['relay', 'fold-worker']);
+  await untilPasses(async () => expect(await site.usage()).toEqual(usageOf([...range(0, 100), ...range(200, 450)])));
+  expect(await site.run(...INVOICE)).toMatchObject({ code: 1, stderr: expect.stringContaining('--accept restores=1') });
+  await site.send(range(0, 450));
+  expect(await site.usage()).toEqual(usageOf(range(0, 450)));
+  await site.tidemark(...INVOICE, '--accept', 'restores=1');
 });
 
 test('LIF-28: the advice also repairs a log that has lost all its ops', async () => {
