@@ -50,6 +50,20 @@ test('an accepted flaw, a late event and a flaw of a later period are no mishaps
   expect(rules.findMishaps(ledger)).toEqual([]);
 });
 
+test.each([
+  [null, 1],
+  [['globex'], 0],
+])('an undated record that is sent again under the filter %j must be reported %d times', (filter, troubles) => {
+  const { ledger } = begin();
+  addRecord(ledger, { customer: 'acme', flaw: 'unset clock' });
+  rules.restore(ledger);
+  rules.acceptFailure(ledger);
+  addInvoice(ledger, []);
+  ledger.filter = filter;
+  rules.resendLost(ledger);
+  expect(rules.countTroubles(ledger)).toBe(troubles);
+});
+
 test('a new filter is a mishap only if it leaves usage out', () => {
   const { ledger, row } = begin();
   addInvoice(ledger, [row]);

@@ -19,6 +19,8 @@ export type Flaw =
   | 'no seats'
   | 'renamed field';
 
+const UNDATED_FLAWS: readonly (Flaw | null)[] = ['unreadable time', 'unset clock', 'next year'];
+
 /** The customers that an invoice selects, or null for all. */
 export type Filter = readonly string[] | null;
 
@@ -109,10 +111,17 @@ export function restore({ records, incidents }: UsageLedger): void {
   for (const record of records) if (record.fate === 'kept' && !record.isBackedUp) record.fate = 'lost';
 }
 
-/** Returns the lost records. Once they are sent again, no earlier failure excuses them. */
+/**
+ * Returns the lost records. Once they are sent again, no earlier failure excuses them. The exception is one without a
+ * usable time whose customer the filter has dropped: nothing shows that it belongs to an earlier filter's period.
+ */
 export function resendLost(ledger: UsageLedger): Usage[] {
   const lost = ledger.records.filter((record) => record.fate === 'lost');
-  for (const record of lost) Object.assign(record, { fate: 'kept', isExcused: false, isDismissed: false });
+  for (const record of lost) {
+    const isUndated = UNDATED_FLAWS.includes(record.flaw);
+    const isExcused = record.isExcused && isUndated && !selects(ledger.filter, record.customer);
+    Object.assign(record, { fate: 'kept', isExcused, isDismissed: false });
+  }
   return lost;
 }
 
