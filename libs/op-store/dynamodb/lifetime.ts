@@ -263,7 +263,7 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
    * Changes the row first, which fails every step of a cut in progress. Returns how many ops above the floor there
    * were.
    */
-  async erase(stream: string, through: bigint): Promise<bigint> {
+  async erase(stream: string, through: bigint, { endsViews = false } = {}): Promise<bigint> {
     await this.state.assertUnmoved();
     const { floor } = await untilSaved(async () => {
       const state = await this.#row(stream);
@@ -271,6 +271,6 @@ export class DynamoLifetime implements TwoPhaseLifetimeStore {
       return (await this.save(stream, { ...state, erasedThrough: through })) && state;
     });
     this.due.wrote(stream);
-    return erase(this.#options, stream, through, floor);
+    return erase(this.#options, stream, through, { floor, endsViews });
   }
 }

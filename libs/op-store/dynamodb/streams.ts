@@ -183,12 +183,17 @@ interface DeletedOp {
  * repeat of that op. The counter stays, so that no seq is given twice; it is raised first if it is behind the ops, and
  * records how far the stream was erased. After a failure the same call continues with the rest. A counter that cannot
  * be read is left as it is and logged, with the lowest seq that it may be set to: the stream takes no op until an
- * operator sets it. Returns the number of ops above `floor`.
+ * operator sets it. With `endsViews` folds follow the erasure. Returns the number of ops above `floor`.
  */
-export async function erase(options: StreamEraseOptions, stream: string, top: bigint, floor = 0n): Promise<bigint> {
+export async function erase(
+  options: StreamEraseOptions,
+  stream: string,
+  top: bigint,
+  { floor = 0n, endsViews = false },
+): Promise<bigint> {
   let erased = 0n;
   try {
-    if (top > 0n) await prepareCounter(options, stream, top);
+    if (top > 0n) await prepareCounter(options, stream, top, endsViews);
     await deleteOps(options, stream, top, (seq) => (erased += seq > floor ? 1n : 0n));
     return erased;
   } catch (thrown) {
@@ -309,7 +314,12 @@ function deleteClaim(table: string, stream: string, { claimSeq: key, opId, seq }
  * This runs before the first op is deleted, so that no seq is assigned twice, and readers can tell why an op is
  * missing.
  */
-async function prepareCounter(options: StreamEraseOptions, stream: string, top: bigint): Promise<void> {
+async function prepareCounter(
+  options: StreamEraseOptions,
+  stream: string,
+  top: bigint,
+  endsViews: boolean,
+): Promise<void> {
   const { table, log } = options;
   try {
     if ((await table.counter(stream)).next < top) await raise(options, stream, 'next_seq', top);
@@ -319,7 +329,7 @@ async function prepareCounter(options: StreamEraseOptions, stream: string, top: 
     return log.warn(fields, 'the counter of an erased stream cannot be read: set next_seq to `atLeast` or more');
   }
   // Otherwise an interrupted erasure would look like one of an earlier release, whose documents may be kept on purpose.
-  await raise(options, stream, VIEWS_ERASED_THROUGH, top);
+  if (endsViews) await raise(options, stream, VIEWS_ERASED_THROUGH, top);
   await raise(options, stream, ERASED_THROUGH, top);
 }
 
