@@ -10,6 +10,7 @@
 //   an idle webhook                   1 read every 10 s on each relay, and 1 for each scrape of metrics
 //   a stream on which readers wait    1 read a second on each relay with NATS, or 10 without
 //   folding a page of ops             1 write for each changed document, and 1 for the watermark
+//   a turn of a stream                1 read, which looks for an erasure
 //   reading a document                2 strongly consistent reads
 //   a busy shard                      5 or more reads of Streams and up to 1 write a second
 //   the leases of shards              1 read a second on each worker, for every 50 leases
