@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -24,6 +24,12 @@ writeFileSync(path.join(folder, 'secret'), secretOf(16));
 writeFileSync(path.join(folder, 'wrong'), 'whsec_c2VjcmV0\nnot base64\n');
 writeFileSync(path.join(folder, 'wrapped'), `whsec_${'A'.repeat(64)}\n${'A'.repeat(22)}==\n`);
 writeFileSync(path.join(folder, 'wide'), '\ufeffwhsec_c2VjcmV0\r\n', 'utf16le');
+
+/** A running relay may be reading the file, and must not see it empty. */
+function replaceFile(name: string, text: string): void {
+  writeFileSync(`${name}.new`, text);
+  renameSync(`${name}.new`, name);
+}
 
 function read(text: string) {
   writeFileSync(file, text);
@@ -125,22 +131,22 @@ describe('the file', () => {
     await rules.move(CRM, 2n);
     const running = open.run(stop.signal);
     while (`${await leased()}` !== 'crm') await turn(time.advance(1000));
-    writeFileSync(file, fileWith({ ...CRM, batch: 0 }));
+    replaceFile(file, fileWith({ ...CRM, batch: 0 }));
     while (open.warnings().length === 0) await turn(time.advance(1000));
     await turn();
     expect([logged, await leased()]).toEqual([[{ reason: expect.stringContaining('webhooks[0].batch') }], []]);
-    writeFileSync(file, fileWith({ ...CRM, added }));
+    replaceFile(file, fileWith({ ...CRM, added }));
     while (`${await leased()}` !== 'crm') await turn(time.advance(1000));
     expect(await consumers.ofStream('s')).toMatchObject([{ cursor: 2n }]);
-    writeFileSync(file, fileWith({ ...CRM, name: 'other' }));
+    replaceFile(file, fileWith({ ...CRM, name: 'other' }));
     while (`${await leased()}` !== 'other') await turn(time.advance(1000));
     expect(open.warnings()).toEqual([]);
     const short = path.join(folder, 'short');
-    writeFileSync(short, secretOf(15));
-    writeFileSync(file, fileWith({ ...CRM, secret_file: 'short' }));
+    replaceFile(short, secretOf(15));
+    replaceFile(file, fileWith({ ...CRM, secret_file: 'short' }));
     while (!open.warnings().join().includes('less than 16 bytes')) await turn(time.advance(1000));
     expect(logged).toContainEqual({ files: [short] });
-    writeFileSync(short, secretOf(16));
+    replaceFile(short, secretOf(16));
     while (open.warnings().length > 0) await turn(time.advance(1000));
     stop.abort();
     await running;
