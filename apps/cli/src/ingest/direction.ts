@@ -1,19 +1,24 @@
 import { JsonNumber, JsonObject, type JsonValue, readTime } from '@tidemark/wire';
 import { type DateOrder, toIsoDate } from '../input/dates.ts';
 
+/** The ways to write a time, with the surest first. Digits alone may also be an id or an amount. */
+const FORMS = ['date', 'since-1970', 'day-number'] as const;
+type Form = (typeof FORMS)[number];
+
 /** How the times of one field run, if its dates are read in one order. */
 interface Course {
   readonly field: string;
-  /** Digits alone may also be an id or an amount. */
-  readonly isNumber: boolean;
+  readonly form: Form;
   records: number;
-  lastMs: number;
+  last: number;
   hasRisen: boolean;
   hasFallen: boolean;
 }
 
 /** Objects whose keys are data would otherwise fill the memory. */
 const COURSES_MAX = 1000;
+/** A spreadsheet saves a date without a format as a number of days. These are the years 2000 to 2049. */
+const DAY_NUMBERS = { from: 36_526, below: 54_789 };
 
 /** Finds out whether records begin with the newest. Nothing says which field has their time, so all are followed. */
 export class Direction {
@@ -41,8 +46,8 @@ export class Direction {
     const steady = [...this.#courses.values()].filter(
       ({ records, hasRisen, hasFallen }) => records > this.#records / 2 && hasRisen !== hasFallen,
     );
-    const dates = steady.filter(({ isNumber }) => !isNumber);
-    const deciding = dates.length > 0 ? dates : steady;
+    const surest = FORMS.find((form) => steady.some((course) => course.form === form));
+    const deciding = steady.filter(({ form }) => form === surest);
     return deciding.some(({ hasRisen }) => hasRisen) ? null : (deciding[0]?.field ?? null);
   }
 
@@ -52,21 +57,24 @@ export class Direction {
     if (typeof text !== 'string' || this.#ids.includes(field)) return;
     const plain = readTime(text);
     const times = this.#orders.map((order) => plain ?? readTime(toIsoDate(text, order)));
-    if (times.every((time) => time === null)) return;
-    for (const [at, time] of times.entries()) {
-      const key = `${at} ${field}`;
-      // A date such as 30/3/2026 rules out one order, whose course then both rises and falls.
-      const ms = time === null ? NaN : time.wallMs - (time.offsetMs ?? 0);
-      const course = this.#courses.get(key) ?? startCourse(field, text, ms);
-      course.records++;
-      course.hasRisen ||= !(ms <= course.lastMs);
-      course.hasFallen ||= !(ms >= course.lastMs);
-      course.lastMs = ms;
-      if (this.#courses.size < COURSES_MAX) this.#courses.set(key, course);
-    }
+    if (times.every((time) => time === null)) return this.#followDayNumber(field, text);
+    const form = Number.isNaN(Number(text)) ? 'date' : 'since-1970';
+    // A date such as 30/3/2026 rules out one order, whose course then both rises and falls.
+    for (const [at, time] of times.entries())
+      this.#extend(`${at} ${field}`, field, form, time === null ? NaN : time.wallMs - (time.offsetMs ?? 0));
   }
-}
 
-function startCourse(field: string, text: string, lastMs: number): Course {
-  return { field, isNumber: !Number.isNaN(Number(text)), records: 0, lastMs, hasRisen: false, hasFallen: false };
+  #followDayNumber(field: string, text: string): void {
+    const days = Number(text.replace(',', '.'));
+    if (days >= DAY_NUMBERS.from && days < DAY_NUMBERS.below) this.#extend(`days ${field}`, field, 'day-number', days);
+  }
+
+  #extend(key: string, field: string, form: Form, time: number): void {
+    const course = this.#courses.get(key) ?? { field, form, records: 0, last: time, hasRisen: false, hasFallen: false };
+    course.records++;
+    course.hasRisen ||= !(time <= course.last);
+    course.hasFallen ||= !(time >= course.last);
+    course.last = time;
+    if (this.#courses.size < COURSES_MAX) this.#courses.set(key, course);
+  }
 }
