@@ -1,5 +1,5 @@
 import { BatchSize, type Clock, Fault, type Logger, LruMap, type Tracer } from '@tidemark/kernel';
-import type { OpStore } from '@tidemark/op-store';
+import type { Layouts, OpStore } from '@tidemark/op-store';
 import {
   FIRST_EPOCH,
   NO_NOTES,
@@ -44,6 +44,7 @@ export interface StreamApplierOptions extends Pick<RebuildsOptions, 'partitions'
   readonly reducers: Reducers;
   readonly projections?: Projections | undefined;
   readonly emitter: Emitter;
+  readonly layouts: Layouts;
   /** The revisions of the reducers. */
   readonly revisions: ReducerRevisions;
   readonly wanted: StreamRevisions;

@@ -1,9 +1,9 @@
 import type { Gap, OpStore, StreamLifetime } from '@tidemark/op-store';
-import type { SeqRange, StoredMark, Views } from '@tidemark/views';
+import type { SeqRange, StoredMark } from '@tidemark/views';
 import type { Logger } from '@tidemark/kernel';
-import type { Emitter } from '../projections/emitter.ts';
 import { hasProjections } from '../projections/projections.ts';
-import type { EmitTimelines } from '../projections/stored-records.ts';
+import { type EmitTimelines, type StoredRecordsOptions, repairLosses } from '../projections/stored-records.ts';
+import { haveSameRules } from '../totals/revisions.ts';
 import type { MarkSaver } from './mark-saver.ts';
 import type { Rebuilds } from './rebuilds.ts';
 import type { RowSearches } from './row-searches.ts';
@@ -18,15 +18,13 @@ export interface FoldTimelines extends EmitTimelines {
   followedErasures?(streams: readonly string[]): Promise<readonly bigint[]>;
 }
 
-export interface RestoreOptions {
+export interface RestoreOptions extends StoredRecordsOptions {
   readonly timelines?: FoldTimelines | undefined;
   readonly opStore: OpStore;
-  readonly views: Views;
   readonly saver: MarkSaver;
   readonly log: Pick<Logger, 'info' | 'warn'>;
   readonly rebuilds: Rebuilds;
   readonly searches: RowSearches;
-  readonly emitter: Pick<Emitter, 'repairLosses'>;
 }
 
 /** Each is compared with every row of the view, and relays that take seqs by ADD leave many. */
@@ -72,16 +70,22 @@ export async function crossJumps(
 
 /** A running build is replaced too, because it may have passed the events of those records. */
 async function rebuildForLostRecords(options: RestoreOptions, stream: string): Promise<void> {
-  const { views, emitter, rebuilds, saver, log } = options;
+  const { views, rebuilds, saver, log } = options;
   const shown = await views.mark(stream);
   if (shown === null) return;
-  await emitter.repairLosses(stream, shown, async () => {
+  await repairLosses(options, stream, shown, async (hasForeign) => {
     const build = await views.build(stream);
     if (build !== null) await rebuilds.replace(stream, build, saver);
-    const outcome = describeOutcome(await rebuilds.replace(stream, shown, saver));
+    const isRebuilt = await rebuilds.replace(stream, shown, saver);
+    const hasOtherRules = hasForeign || !haveSameRules(shown, (await views.build(stream)) ?? shown);
+    const outcome = hasOtherRules ? OTHER_RULES : describeOutcome(isRebuilt);
     log.warn({ stream, epoch: shown.epoch }, `the view has emitted records that the restored log lacks${outcome}`);
   });
 }
+
+/** To judge their events by the present rules would repeat history, because nothing says where they begin. */
+const OTHER_RULES =
+  ': those that other code or voids gave are not emitted again, so compare what your handlers have with the states';
 
 const describeOutcome = (isRebuilt: boolean): string =>
   isRebuilt ? ': it is rebuilt' : ', and cannot be rebuilt: ops were removed from the log';

@@ -5,10 +5,10 @@
  * emits. A key has a row of its own if it had failed in an earlier epoch, and so begins earlier.
  */
 import { highest, lowest } from '@tidemark/kernel';
-import type { RegisterChange, StoredMark, Views } from '@tidemark/views';
+import type { StoredMark, Views } from '@tidemark/views';
 import { ANY_KEY, failuresOf, mayHaveFailed } from './failures.ts';
 import { type Projections, projectedKinds } from './projections.ts';
-import { RecordTraces } from './record-trace.ts';
+import { type RecordTrace, RecordTraces, seqChange } from './record-trace.ts';
 
 /** Returns the seq of the first event of a key. */
 export type Starts = (key: string) => bigint;
@@ -77,12 +77,7 @@ export class EmitStarts {
 
   /** Of two starts of a key, the later one stays. */
   async write(epoch: number, keys: readonly string[], starts: Starts): Promise<void> {
-    const cell = { effect: 'register', kind: startsKindOf(this.#kind), field: FIELD, shape: 'register' } as const;
-    const changes = keys.map((id): RegisterChange => {
-      // The row has nothing of an op. With a seq it could look like the trace of one that a restore has lost.
-      const version = { rank: 0n, lamport: starts(id), site: 0n, seq: 0n };
-      return { ...cell, id, member: '', value: String(starts(id)), rule: 'higher', version };
-    });
+    const changes = keys.map((key) => seqChange(startsKindOf(this.#kind), key, FIELD, starts(key)));
     if (changes.length > 0) await this.#views.apply(this.#stream, epoch, changes);
   }
 
@@ -101,20 +96,23 @@ export class EmitStarts {
         after = page.next;
       } while (after !== null);
     }
-    if (hasSameRules) await this.#handOverTrace(shown, build);
+    await this.#handOverTrace(shown, build, hasSameRules);
     // After another worker's switch, the pages were those of the wrong epoch.
     if ((await this.#views.mark(this.#stream))?.epoch === shown.epoch) await this.write(build.epoch, [ANY_KEY], ofAny);
   }
 
   /** Returns the first event that a build with the same rules may judge again, or 0 if the epoch does not emit. */
-  async readSince(epoch: number): Promise<bigint> {
-    return (await this.traces.read(epoch)).since ?? (await this.read(epoch))?.(ANY_KEY) ?? 0n;
+  async readSince(epoch: number, { since }: RecordTrace): Promise<bigint> {
+    return since ?? (await this.read(epoch))?.(ANY_KEY) ?? 0n;
   }
 
-  async #handOverTrace(shown: StoredMark, build: StoredMark): Promise<void> {
-    const trace = { ...(await this.traces.read(shown.epoch)), since: await this.readSince(shown.epoch) };
-    for (const member of ['newest', 'timeline', 'since'] as const)
-      if (trace[member]) await this.traces.write(build.epoch, member, trace[member]);
+  async #handOverTrace(shown: StoredMark, build: StoredMark, hasSameRules: boolean): Promise<void> {
+    const trace = await this.traces.read(shown.epoch);
+    const next = hasSameRules
+      ? { ...trace, since: await this.readSince(shown.epoch, trace) }
+      : { ...trace, since: undefined, foreign: trace.newest };
+    for (const member of ['newest', 'foreign', 'timeline', 'since'] as const)
+      if (next[member]) await this.traces.write(build.epoch, member, next[member]);
   }
 }
 

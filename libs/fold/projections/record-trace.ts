@@ -1,4 +1,4 @@
-import type { Views } from '@tidemark/views';
+import type { RegisterChange, Views } from '@tidemark/views';
 
 /**
  * What an epoch knows of its records in the log. Views that are kept through a restore can have judged an event whose
@@ -7,6 +7,8 @@ import type { Views } from '@tidemark/views';
 export interface RecordTrace {
   /** The newest record in the emitted table. */
   readonly newest?: bigint;
+  /** The newest one that came from other code or voids. No build can compute it again. */
+  readonly foreign?: bigint;
   /** The base of the last timeline whose loss was dealt with. */
   readonly timeline?: bigint;
   /** The first event that may be judged again. Earlier ones had other code or voids, or their records were erased. */
@@ -16,7 +18,7 @@ export interface RecordTrace {
 }
 
 const FIELD = 'records';
-const MEMBERS = ['newest', 'timeline', 'since', 'lostFrom'] as const;
+const MEMBERS = ['newest', 'foreign', 'timeline', 'since', 'lostFrom'] as const;
 
 /** The traces of one projection in the epochs of one stream. Each member is a row beside the starts. */
 export class RecordTraces {
@@ -37,10 +39,14 @@ export class RecordTraces {
 
   /** Of two values, that with the higher `order` stays. */
   async write(epoch: number, member: keyof RecordTrace, seq: bigint, order = seq): Promise<void> {
-    const cell = { kind: this.#startsKind, id: member, field: FIELD, shape: 'register', member: '' } as const;
-    const version = { rank: 0n, lamport: order, site: 0n, seq: 0n };
-    await this.#views.apply(this.#stream, epoch, [
-      { ...cell, effect: 'register', value: String(seq), rule: 'higher', version },
-    ]);
+    await this.#views.apply(this.#stream, epoch, [seqChange(this.#startsKind, member, FIELD, seq, order)]);
   }
+}
+
+/** Sets a register to a seq, unless it has one with a higher `order`. */
+export function seqChange(kind: string, id: string, field: string, seq: bigint, order = seq): RegisterChange {
+  const cell = { kind, id, field, shape: 'register', member: '' } as const;
+  // The row has nothing of an op. With a seq it could look like the trace of one that a restore has lost.
+  const version = { rank: 0n, lamport: order, site: 0n, seq: 0n };
+  return { ...cell, effect: 'register', value: String(seq), rule: 'higher', version };
 }

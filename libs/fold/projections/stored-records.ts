@@ -44,9 +44,10 @@ export async function traceRecords(
   if ((await findLoss(options, stream, shown, kind)) !== null) return false;
   const starts = new EmitStarts(options.views, stream, kind);
   const { traces } = starts;
-  const followsErasure = ownErasure > 0n && ((await traces.read(shown.epoch)).newest ?? 0n) <= ownErasure;
+  const trace = ownErasure > 0n ? await traces.read(shown.epoch) : null;
+  const followsErasure = trace !== null && (trace.newest ?? 0n) <= ownErasure;
   if (followsErasure)
-    await traces.write(shown.epoch, 'since', highest(firstCause, await starts.readSince(shown.epoch)));
+    await traces.write(shown.epoch, 'since', highest(firstCause, await starts.readSince(shown.epoch, trace)));
   await traces.write(shown.epoch, 'newest', newest);
   return true;
 }
@@ -54,25 +55,29 @@ export async function traceRecords(
 /**
  * Call it before any epoch of the stream passes a jump. If the restore has lost records of the shown epoch, it notes
  * where they begin, and then calls `rebuild`. Only a build that begins after that note can compute them again.
+ * `hasForeign` says that some of them came from other code or voids.
  */
 export async function repairLosses(
   options: StoredRecordsOptions,
   stream: string,
   shown: StoredMark,
-  rebuild: () => Promise<void>,
+  rebuild: (hasForeign: boolean) => Promise<void>,
 ): Promise<void> {
   const base = options.timelines?.base ?? 0n;
   const noted: RecordTraces[] = [];
+  let hasForeign = false;
   for (const kind of projectedKinds(shown.revisions)) {
     const lostAfter = await findLoss(options, stream, shown, kind);
     if (lostAfter === null) continue;
     const starts = new EmitStarts(options.views, stream, kind);
     const cause = await findNewestCause(options, stream, shown, kind, [[lostAfter + 1n, I64_MAX]]);
-    const since = await starts.readSince(shown.epoch);
+    const trace = await starts.traces.read(shown.epoch);
+    hasForeign ||= (trace.foreign ?? 0n) > lostAfter;
+    const since = await starts.readSince(shown.epoch, trace);
     await starts.traces.write(shown.epoch, 'lostFrom', highest(cause, since), base);
     noted.push(starts.traces);
   }
-  if (noted.length > 0) await rebuild();
+  if (noted.length > 0) await rebuild(hasForeign);
   // This comes last, so that all is done again after a crash.
   for (const traces of noted) await traces.write(shown.epoch, 'timeline', base);
 }

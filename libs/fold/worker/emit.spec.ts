@@ -204,12 +204,17 @@ describe('PRJ-5: no rebuild repeats history', () => {
 });
 
 describe('PRJ-5: views that are kept through a restore emit the records that the log has lost', () => {
+  const log = { info() {}, warn: jest.fn() };
+  const OTHER_RULES = expect.stringMatching(/emitted records .* other code or voids .* not emitted again/);
+  const warnings = () => log.warn.mock.calls.map(([, message]) => message);
+  beforeEach(() => void log.warn.mockClear());
+
   /** Restores the log to so many events and records, and starts a worker with the same code. */
   async function restore(rig: EmitRig, events: number, records: number, module = emitting(), digest = 'a') {
     for (const workerId of rig.living.keys()) await rig.stop(workerId);
     const timelines = rig.restore({ [STREAM]: events, [EMITTED]: records });
     await rig.announce(STREAM);
-    const deployed = rig.start('restored', module, digest, { timelines });
+    const deployed = rig.start('restored', module, digest, { log, timelines });
     await rig.run();
     return deployed;
   }
@@ -283,6 +288,17 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
     expect(rig.told()).toBe('a1 b3 a12');
   });
 
+  test('also if the repair of a view meets the restore before any worker', async () => {
+    const rig = await running('a1 a2');
+    await rig.stop('old');
+    const timelines = rig.restore({ [EMITTED]: 1 });
+    const { reducers, projections } = checkedReducers(emitting(), 'module.ts', ['a']);
+    const { opStore, views, time: clock } = rig;
+    await repairView({ opStore, views, clock, timelines, projections, reducers: withBuiltIn(reducers) }, STREAM);
+    rig.start('restored', emitting(), 'a', { timelines });
+    expect(await send(rig, 'a3')).toBe('a1 a12 a123');
+  });
+
   test('but none that were erased', async () => {
     const rig = await running('a! a1 b2');
     await restart(rig, emitting('', TOLERANT), 'b', 'b3');
@@ -304,12 +320,24 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
     await restart(rig, emitting('', LETTERS), 'b', 'ay');
     await restore(rig, 3, 1, emitting('', LETTERS), 'b');
     expect(rig.told()).toBe('a1 a1xy+');
+    expect(warnings()).not.toContainEqual(OTHER_RULES);
   });
 
-  test('and none by other code that comes with the restore', async () => {
+  test('and none by other code that comes with the restore, which the log says', async () => {
     const rig = await running('a1 ax a2');
     await restore(rig, 2, 1, emitting('', LETTERS), 'b');
     expect(rig.told()).toBe('a1');
+    expect(warnings()).toContainEqual(OTHER_RULES);
+  });
+
+  test.each([undefined, 'ay'])('or that came after the backup, with the later events %s', async (later) => {
+    const rig = await running('a1 ax a2');
+    await restart(rig, emitting('', LETTERS), 'b', later);
+    rig.setFile(STREAM, { revision: 2, totals: [aTotal('other')] });
+    await rig.run();
+    await restore(rig, 3, 1, emitting('', LETTERS), 'b');
+    expect(rig.told()).toBe('a1');
+    expect(warnings()).toContainEqual(OTHER_RULES);
   });
 
   test('while a restore that has lost nothing causes no rebuild', async () => {
@@ -322,13 +350,9 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
     const rig = await running('a1 a2');
     rig.opLog.floors.set(STREAM, 1n);
     await rig.stop('old');
-    const [log, timelines] = [{ info() {}, warn: jest.fn() }, rig.restore({ [EMITTED]: 1 })];
-    const { read } = rig.start('restored', emitting(), 'a', { log, timelines });
+    const { read } = rig.start('restored', emitting(), 'a', { log, timelines: rig.restore({ [EMITTED]: 1 }) });
     expect([await send(rig, 'a3'), await read('account', 'a')]).toEqual(['a1 a123', '123']);
-    expect(log.warn).toHaveBeenCalledWith(
-      expect.anything(),
-      expect.stringMatching(/emitted records .* cannot be rebuilt/),
-    );
+    expect(warnings()).toContainEqual(expect.stringMatching(/emitted records .* cannot be rebuilt/));
   });
 });
 
