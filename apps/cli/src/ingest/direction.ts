@@ -1,9 +1,8 @@
 import { JsonNumber, JsonObject, type JsonValue, readTime } from '@tidemark/wire';
 import { type DateOrder, toIsoDate } from '../input/dates.ts';
 
-/** The ways to write a time, with the surest first. Digits alone may also be an id or an amount. */
-const FORMS = ['date', 'since-1970', 'day-number'] as const;
-type Form = (typeof FORMS)[number];
+/** How a time is written. Digits alone may also be an id or an amount. */
+type Form = 'date' | 'since-1970' | 'day-number';
 
 /** How the times of one field run, if its dates are read in one order. */
 interface Course {
@@ -43,11 +42,12 @@ export class Direction {
    * that are sorted by key and then by time have neither.
    */
   findFallingField(): string | null {
-    const steady = [...this.#courses.values()].filter(
-      ({ records, hasRisen, hasFallen }) => records > this.#records / 2 && hasRisen !== hasFallen,
-    );
-    const surest = FORMS.find((form) => steady.some((course) => course.form === form));
-    const deciding = steady.filter(({ form }) => form === surest);
+    const common = [...this.#courses.values()].filter(({ records }) => records > this.#records / 2);
+    // Many amounts look like day numbers, so those count only in records without another time.
+    const times = common.filter(({ form }) => form !== 'day-number');
+    const steady = (times.length > 0 ? times : common).filter(({ hasRisen, hasFallen }) => hasRisen !== hasFallen);
+    const dates = steady.filter(({ form }) => form === 'date');
+    const deciding = dates.length > 0 ? dates : steady;
     return deciding.some(({ hasRisen }) => hasRisen) ? null : (deciding[0]?.field ?? null);
   }
 
@@ -65,8 +65,11 @@ export class Direction {
   }
 
   #followDayNumber(field: string, text: string): void {
-    const days = Number(text.replace(',', '.'));
-    if (days >= DAY_NUMBERS.from && days < DAY_NUMBERS.below) this.#extend(`days ${field}`, field, 'day-number', days);
+    const key = `days ${field}`;
+    const days = text === '' ? NaN : Number(text.replace(',', '.'));
+    if (days >= DAY_NUMBERS.from && days < DAY_NUMBERS.below) this.#extend(key, field, 'day-number', days);
+    // Another number rules the field out, but an empty cell does not.
+    else if (!Number.isNaN(days) && this.#courses.has(key)) this.#extend(key, field, 'day-number', NaN);
   }
 
   #extend(key: string, field: string, form: Form, time: number): void {
