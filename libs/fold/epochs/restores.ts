@@ -78,7 +78,7 @@ async function rebuildForLostRecords(options: RestoreOptions, stream: string): P
     if (build !== null) await rebuilds.replace(stream, build, saver);
     const isRebuilt = await rebuilds.replace(stream, shown, saver);
     const hasOtherRules = hasForeign || !haveSameRules(shown, (await views.build(stream)) ?? shown);
-    const outcome = hasOtherRules ? OTHER_RULES : describeOutcome(isRebuilt);
+    const outcome = isRebuilt && hasOtherRules ? OTHER_RULES : describeOutcome(isRebuilt);
     log.warn({ stream, epoch: shown.epoch }, `the view has emitted records that the restored log lacks${outcome}`);
   });
 }

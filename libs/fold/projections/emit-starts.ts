@@ -18,6 +18,8 @@ export type HaveSameRules = (a: StoredMark, b: StoredMark) => boolean;
 
 const PREFIX = '(emits) ';
 const FIELD = 'body';
+/** Has the start of a key that has caught up in an earlier epoch with the same rules. */
+const CAUGHT_UP = 'caught-up';
 const PAGE_KEYS = 500;
 
 export const startsKindOf = (kind: string): string => PREFIX + kind;
@@ -68,16 +70,26 @@ export class EmitStarts {
     const failedAt = (key: string): bigint => failures?.get(key)?.version.seq ?? next;
     const lostAt = shown.notes?.lostCommits?.from ?? next;
     const unjudged: Starts = (key) => highest(starts(key), lowest(next, lostAt, failedAt(ANY_KEY), failedAt(key)));
-    const { lostFrom, since = 0n } = hasSameRules ? await this.traces.read(shown.epoch) : {};
+    const { lostFrom, afterErasure = 0n } = hasSameRules ? await this.traces.read(shown.epoch) : {};
     if (lostFrom === undefined) return unjudged;
-    // A key that had failed has caught up after the records of later events. An erasure since then has raised `since`.
-    const hasCaughtUp = (key: string): boolean => starts(key) < starts(ANY_KEY) && since <= starts(ANY_KEY);
-    return (key) => lowest(lostFrom, hasCaughtUp(key) ? starts(key) : unjudged(key));
+    // A key that had failed has caught up after the records of later events.
+    const catchUps = await this.#readCatchUps(shown.epoch, keys);
+    return (key) => lowest(lostFrom, unjudged(key), highest(catchUps.get(key) ?? lostFrom, afterErasure));
+  }
+
+  /** Returns the starts of those keys that have caught up under the epoch's rules. */
+  async #readCatchUps(epoch: number, keys: readonly string[]): Promise<Map<string, bigint>> {
+    const catchUps = new Map<string, bigint>();
+    for (const field of [FIELD, CAUGHT_UP]) {
+      const rows = await this.#views.registers(this.#stream, epoch, startsKindOf(this.#kind), field, withAny(keys));
+      for (const [key, { version }] of rows) if (key !== ANY_KEY) catchUps.set(key, version.lamport);
+    }
+    return catchUps;
   }
 
   /** Of two starts of a key, the later one stays. */
-  async write(epoch: number, keys: readonly string[], starts: Starts): Promise<void> {
-    const changes = keys.map((key) => seqChange(startsKindOf(this.#kind), key, FIELD, starts(key)));
+  async write(epoch: number, keys: readonly string[], starts: Starts, field = FIELD): Promise<void> {
+    const changes = keys.map((key) => seqChange(startsKindOf(this.#kind), key, field, starts(key)));
     if (changes.length > 0) await this.#views.apply(this.#stream, epoch, changes);
   }
 
@@ -93,6 +105,7 @@ export class EmitStarts {
         const starts = (await this.readUnjudged(shown, hasSameRules, keys)) ?? ofAny;
         const earlier = keys.filter((key) => starts(key) < ofAny(ANY_KEY));
         await this.write(build.epoch, earlier, starts);
+        if (hasSameRules) await this.#handOverCatchUps(shown, build, keys);
         after = page.next;
       } while (after !== null);
     }
@@ -106,12 +119,17 @@ export class EmitStarts {
     return since ?? (await this.read(epoch))?.(ANY_KEY) ?? 0n;
   }
 
+  async #handOverCatchUps(shown: StoredMark, build: StoredMark, keys: readonly string[]): Promise<void> {
+    const catchUps = await this.#readCatchUps(shown.epoch, keys);
+    await this.write(build.epoch, [...catchUps.keys()], (key) => catchUps.get(key)!, CAUGHT_UP);
+  }
+
   async #handOverTrace(shown: StoredMark, build: StoredMark, hasSameRules: boolean): Promise<void> {
     const trace = await this.traces.read(shown.epoch);
     const next = hasSameRules
       ? { ...trace, since: await this.readSince(shown.epoch, trace) }
-      : { ...trace, since: undefined, foreign: trace.newest };
-    for (const member of ['newest', 'foreign', 'timeline', 'since'] as const)
+      : { ...trace, since: undefined, afterErasure: undefined, foreign: trace.newest };
+    for (const member of ['newest', 'foreign', 'timeline', 'erasure', 'since', 'afterErasure'] as const)
       if (next[member]) await this.traces.write(build.epoch, member, next[member]);
   }
 }

@@ -11,14 +11,18 @@ export interface RecordTrace {
   readonly foreign?: bigint;
   /** The base of the last timeline whose loss was dealt with. */
   readonly timeline?: bigint;
-  /** The first event that may be judged again. Earlier ones had other code or voids, or their records were erased. */
+  /** The end of the emitted table's last erasure before that newest record. */
+  readonly erasure?: bigint;
+  /** The first event that may be judged again. Earlier ones had other code or voids. */
   readonly since?: bigint;
+  /** The cause of the first record after that erasure. Earlier records were erased, and must not return. */
+  readonly afterErasure?: bigint;
   /** A restore has lost the records from this event on, so a build with the same code and voids judges it again. */
   readonly lostFrom?: bigint;
 }
 
 const FIELD = 'records';
-const MEMBERS = ['newest', 'foreign', 'timeline', 'since', 'lostFrom'] as const;
+const MEMBERS = ['newest', 'foreign', 'timeline', 'erasure', 'since', 'afterErasure', 'lostFrom'] as const;
 
 /** The traces of one projection in the epochs of one stream. Each member is a row beside the starts. */
 export class RecordTraces {

@@ -1,6 +1,6 @@
 // Compares an epoch with the records in the log, after a restore or the loss of the views (PRJ-5).
 import { highest } from '@tidemark/kernel';
-import { type Gap, type Layouts, type OpStore, findCause, sumErasures } from '@tidemark/op-store';
+import { type Gap, type Layouts, type OpStore, findCause, readEnd, sumErasures } from '@tidemark/op-store';
 import type { StoredMark, Views } from '@tidemark/views';
 import { I64_MAX, withoutPartition } from '@tidemark/wire';
 import { EmitStarts } from './emit-starts.ts';
@@ -42,12 +42,11 @@ export async function traceRecords(
   // The append may have been the first in a timeline that this worker does not know yet.
   await options.timelines?.refresh();
   if ((await findLoss(options, stream, shown, kind)) !== null) return false;
-  const starts = new EmitStarts(options.views, stream, kind);
-  const { traces } = starts;
-  const trace = ownErasure > 0n ? await traces.read(shown.epoch) : null;
-  const followsErasure = trace !== null && (trace.newest ?? 0n) <= ownErasure;
-  if (followsErasure)
-    await traces.write(shown.epoch, 'since', highest(firstCause, await starts.readSince(shown.epoch, trace)));
+  const { traces } = new EmitStarts(options.views, stream, kind);
+  if (ownErasure > 0n && ((await traces.read(shown.epoch)).erasure ?? 0n) < ownErasure) {
+    await traces.write(shown.epoch, 'afterErasure', firstCause);
+    await traces.write(shown.epoch, 'erasure', ownErasure);
+  }
   await traces.write(shown.epoch, 'newest', newest);
   return true;
 }
@@ -74,7 +73,7 @@ export async function repairLosses(
     const trace = await starts.traces.read(shown.epoch);
     hasForeign ||= (trace.foreign ?? 0n) > lostAfter;
     const since = await starts.readSince(shown.epoch, trace);
-    await starts.traces.write(shown.epoch, 'lostFrom', highest(cause, since), base);
+    await starts.traces.write(shown.epoch, 'lostFrom', highest(cause, since, trace.afterErasure ?? 0n), base);
     noted.push(starts.traces);
   }
   if (noted.length > 0) await rebuild(hasForeign);
@@ -84,14 +83,17 @@ export async function repairLosses(
 
 /** Returns the seq of the emitted table after which a restore has lost records, until `repairLosses` has ended. */
 export async function findLoss(
-  { views, timelines }: StoredRecordsOptions,
+  { opStore, views, timelines }: StoredRecordsOptions,
   stream: string,
   shown: StoredMark,
   kind: string,
 ): Promise<bigint | null> {
   if (timelines?.lostAfter === undefined || shown.watermark.foldedThrough >= timelines.base) return null;
-  const { newest, timeline = 0n } = await new EmitStarts(views, stream, kind).traces.read(shown.epoch);
-  return newest === undefined ? null : timelines.lostAfter(emittedStreamOf(stream, kind), highest(newest, timeline));
+  const { newest, timeline = 0n, erasure = 0n } = await new EmitStarts(views, stream, kind).traces.read(shown.epoch);
+  const target = emittedStreamOf(stream, kind);
+  const lostAfter = newest === undefined ? null : await timelines.lostAfter(target, highest(newest, timeline));
+  // An erasure since the newest record, such as one that is repeated after the restore, also covers the lost ones.
+  return lostAfter === null || (await readEnd(opStore, target)).erasedThrough > erasure ? null : lostAfter;
 }
 
 /**

@@ -288,13 +288,14 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
     expect(rig.told()).toBe('a1 b3 a12');
   });
 
-  test('also if the repair of a view meets the restore before any worker', async () => {
+  test('also if an operator tries to repair the view before any worker has met the restore', async () => {
     const rig = await running('a1 a2');
     await rig.stop('old');
     const timelines = rig.restore({ [EMITTED]: 1 });
     const { reducers, projections } = checkedReducers(emitting(), 'module.ts', ['a']);
     const { opStore, views, time: clock } = rig;
-    await repairView({ opStore, views, clock, timelines, projections, reducers: withBuiltIn(reducers) }, STREAM);
+    const parts = { opStore, views, clock, timelines, projections, reducers: withBuiltIn(reducers) };
+    await expect(repairView(parts, STREAM)).rejects.toThrow('start a fold-worker');
     rig.start('restored', emitting(), 'a', { timelines });
     expect(await send(rig, 'a3')).toBe('a1 a12 a123');
   });
@@ -308,9 +309,43 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
     expect(rig.told()).toBe('b234');
   });
 
+  test('but none that were erased right after a key had caught up', async () => {
+    const rig = await running('a! a1 b2');
+    await restart(rig, emitting('', TOLERANT), 'b');
+    await rig.opStore.erase(EMITTED);
+    expect(await send(rig, 'b4')).toBe('b24');
+    await restore(rig, 4, 0, emitting('', TOLERANT), 'b');
+    expect(rig.told()).toBe('b24');
+  });
+
+  test('but none if their table is erased again after the restore', async () => {
+    const rig = await running('a1 a2 a3');
+    await rig.stop('old');
+    // The backup has one record. It is older than an erasure, which the operator repeats.
+    const timelines = rig.restore({ [EMITTED]: 1 });
+    rig.opStore.givenHeads.delete(EMITTED);
+    await rig.opStore.erase(EMITTED);
+    rig.opStore.givenHeads.set(EMITTED, timelines.base);
+    await rig.announce(STREAM);
+    rig.start('restored', emitting(), 'a', { log, timelines });
+    await rig.run();
+    expect(await send(rig, 'a4')).toBe('a1234');
+  });
+
   test('and those with which a repaired key has caught up', async () => {
     const rig = await running('a! a1 b2');
     await restart(rig, emitting('', TOLERANT), 'b');
+    await restore(rig, 3, 1, emitting('', TOLERANT), 'b');
+    expect(rig.told()).toBe('b2 a!1');
+  });
+
+  test('also after further rebuilds', async () => {
+    const rig = await running('a! a1 b2');
+    await restart(rig, emitting('', TOLERANT), 'b');
+    rig.setFile(STREAM, { revision: 2, totals: [aTotal('other')] });
+    await rig.run();
+    rig.setFile(STREAM, { revision: 3, totals: [aTotal('third')] });
+    await rig.run();
     await restore(rig, 3, 1, emitting('', TOLERANT), 'b');
     expect(rig.told()).toBe('b2 a!1');
   });
