@@ -3,7 +3,7 @@ import { eventReducer } from '../reducers/event-reducer.ts';
 import { TableMarks } from '../read/table-marks.ts';
 import { ACCOUNT, ProjectionRig } from '../testing/projections.ts';
 import { Rig } from '../testing/rig.ts';
-import { MemoryTables, PER_CUSTOMER, bodyOfRides, rest, ride, shownTotals } from '../testing/totals.ts';
+import { MemoryTables, PER_CUSTOMER, bodyOfRides, replacing, rest, ride, shownTotals } from '../testing/totals.ts';
 
 const S = '0.events';
 
@@ -60,6 +60,24 @@ test('ERA-1: events that come right after an erasure are not added to the erased
   await rig.post('a3');
   for (let turn = 0; turn < 3; turn++) await worker.tick();
   expect([await read('account', 'a'), await rig.countedEvents()]).toEqual(['3', 1]);
+});
+
+test('FLD-7: a worker that follows an erasure after another brings no older totals back', async () => {
+  const rig = new Rig();
+  const timelines = timelinesOf(rig);
+  const newer = rig.worker({ tables: new MemoryTables().set(S, 2, PER_CUSTOMER), timelines });
+  const startBuild: typeof rig.views.startBuild = async (...args) => {
+    await newer.look(S).then(() => rest(newer));
+    return rig.views.startBuild(...args);
+  };
+  const views = replacing(rig.views, { startBuild });
+  const older = rig.worker({ tables: new MemoryTables().set(S, 1, PER_CUSTOMER), timelines, views });
+  await ride(rig, S, 1, 2);
+  await rest(older);
+  await rig.opStore.erase(S);
+  await older.look(S).then(() => rest(older));
+  expect(await rig.views.mark(S)).toMatchObject({ epoch: 2, revisions: { totals: { revision: 2 } } });
+  expect(await rig.views.build(S)).toBeNull();
 });
 
 test('ERA-1: a sweep follows the erasure of a stream that had a turn just before, and reads no other floor', async () => {

@@ -11,7 +11,7 @@ const SEEDS: Readonly<Record<string, readonly number[]>> = {
   'fold-add-era': [8, 12, 375],
   'fold-outage': [13, 15, 41, 69],
   'fold-upgrade': [1, 2, 5, 7, 23, 991],
-  'fold-erased': [1, 2, 3],
+  'fold-erased': [1, 2, 3, 145],
 };
 
 const caseOf = (name: string) => FOLD_CASES.find((one) => one.name === name) as FoldCase;
