@@ -1,4 +1,4 @@
-import { withTimeout } from '@tidemark/kernel';
+import { asFault, withTimeout } from '@tidemark/kernel';
 import type { OpStore } from '@tidemark/op-store';
 import { EmittedErasure } from '@tidemark/relay';
 import type { SimProcess } from '../scheduler/sim-process.ts';
@@ -29,10 +29,16 @@ export class Eraser {
     const head = judge.head(stream);
     this.done = false;
     await this.#repeat(() => this.#eraseLog(stream, head));
-    const floor = await this.#repeat(() => this.#log.floor(stream));
+    let floor = await this.#repeat(() => this.#log.floor(stream));
     const eraseViews = async (): Promise<true | null> => {
       const { operator } = hosts[world.scheduler.choices.pick(hosts.length)]!;
-      return (await operator!.erase(stream, floor)).isDone || null;
+      try {
+        return (await operator!.erase(stream, floor)).isDone || null;
+      } catch (thrown) {
+        // An attempt that was given up can end later, and at a higher head. The refusal tells an operator so.
+        if (asFault(thrown).code === 'conflict') floor = await this.#log.floor(stream);
+        throw thrown;
+      }
     };
     const awaitWorkers = async (): Promise<true | null> => judge.start(stream) >= floor || null;
     const isLeft = plan.sweepMs > 0 && world.scheduler.choices.pick(2) === 0;

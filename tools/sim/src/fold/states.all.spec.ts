@@ -12,10 +12,10 @@ const SEEDS: Readonly<Record<string, readonly number[]>> = {
   'fold-states': [1, 5, 8],
   'fold-states-late': [2],
   'fold-states-erased': [1, 2],
-  'fold-edits': [1, 2],
+  'fold-edits': [1, 2, 153],
   'fold-emits': [1, 3],
-  'fold-emits-edited': [4, 27],
-  'fold-emits-erased': [1],
+  'fold-emits-edited': [4, 26, 27],
+  'fold-emits-erased': [1, 83],
 };
 
 const caseOf = (name: string) => FOLD_CASES.find((one) => one.name === name) as FoldCase;
