@@ -90,8 +90,9 @@ export async function findLoss(
 ): Promise<bigint | null> {
   if (timelines?.lostAfter === undefined || shown.watermark.foldedThrough >= timelines.base) return null;
   const { newest, timeline = 0n, erasure = 0n } = await new EmitStarts(views, stream, kind).traces.read(shown.epoch);
+  if (newest === undefined) return null;
   const target = emittedStreamOf(stream, kind);
-  const lostAfter = newest === undefined ? null : await timelines.lostAfter(target, highest(newest, timeline));
+  const lostAfter = await timelines.lostAfter(target, highest(newest, timeline));
   // An erasure since the newest record, such as one that is repeated after the restore, also covers the lost ones.
   return lostAfter === null || (await readEnd(opStore, target)).erasedThrough > erasure ? null : lostAfter;
 }

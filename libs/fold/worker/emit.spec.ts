@@ -375,6 +375,21 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
     expect(warnings()).toContainEqual(OTHER_RULES);
   });
 
+  test('and a projection of a domain passes the restore in a stream that is no table', async () => {
+    const notes = { kind: 'notes', domain: 'note', key: () => 'all', fold: (count: number | null) => (count ?? 0) + 1 };
+    const rig = new EmitRig();
+    rig.start('old', { projections: [notes] }, 'a');
+    await rig.append('pad', anEvent('n1', 1, { domain: 'note' }));
+    await rig.announce('pad');
+    await rig.run();
+    await rig.stop('old');
+    const { read } = rig.start('restored', { projections: [notes] }, 'a', { timelines: rig.restore({}) });
+    await rig.append('pad', anEvent('n2', 2, { domain: 'note' }));
+    await rig.announce('pad');
+    await rig.run();
+    expect(await read('notes', 'all', 'pad')).toBe(2);
+  });
+
   test('while a restore that has lost nothing causes no rebuild', async () => {
     const rig = await running('a1 a2');
     await restore(rig, 2, 2);
