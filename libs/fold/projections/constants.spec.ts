@@ -1,0 +1,170 @@
+import { runInThisContext } from 'node:vm';
+import { checkedReducers } from '../reducers/load.ts';
+import { project } from './driver.ts';
+import { nextState, reasonOf } from './step.ts';
+
+const EVENTS = [
+  { cart: 'a', user: 'ada', sku: 'tea', cents: 250 },
+  { cart: 'b', user: 'bo', sku: 'cup', cents: 900 },
+  { cart: 'a', user: 'cy', sku: 'pot', cents: 1 },
+];
+
+/** Returns the projection of a new module, whose `source` may replace `key` and `emit`. */
+function load(source: string, fold: string, mode = "'use strict';") {
+  const module = `(() => { ${mode}
+    const EMPTY = { owner: null, cents: 0, lines: [] }, NONE = {}, LIST = [];
+    let key = ({ data }) => data.cart, emit;
+    ${source};
+    return { kind: 'cart', table: 'carts', key, emit, fold(state, { data }) { ${fold} } };
+  })()`;
+  return runInThisContext(module, { filename: 'carts.js' });
+}
+
+/** Folds each event into a new key, far into a log, as a worker does. Returns the states or the reasons. */
+function outcomesOf(exported: object, events: readonly object[] = EVENTS, state = 'null'): string[] {
+  const [projection] = checkedReducers({ projections: [exported] }, 'carts.js').projections!.all;
+  return events.map((data) => {
+    try {
+      return nextState(projection!, state, { id: '', seq: 1_000_000n, arrivedAt: '', text: JSON.stringify(data) }, 'k');
+    } catch (thrown) {
+      return reasonOf(thrown);
+    }
+  });
+}
+
+const OWN = 'cart.owner ??= data.user';
+const FAILURE = expect.stringContaining('change a deep copy');
+
+describe.each([
+  ['strict', "'use strict';"],
+  ['sloppy', ''],
+])('PRJ-1: in %s code, a key fails if its result has a change of a constant', (_, mode) => {
+  test.each([
+    ['that is changed once', '', `const cart = state ?? EMPTY; ${OWN}; return cart`],
+    ['whose list is changed', '', 'const cart = state ?? { ...EMPTY }; cart.lines.push(data.sku); return cart'],
+    ['whose list is changed once', '', 'if (!EMPTY.lines.length) EMPTY.lines.push(data.sku); return { ...EMPTY }'],
+    ['that loses a member', '', 'delete EMPTY.owner; return EMPTY'],
+    ['that is then spread', '', 'const cart = state ?? EMPTY; cart.cents += data.cents; return { ...cart }'],
+    ['that is then spread and extended', '', `const cart = state ?? EMPTY; ${OWN}; return { ...cart, cents: 5 }`],
+    ['that is then cloned', '', 'EMPTY.lines.push(data.sku); return JSON.parse(JSON.stringify(EMPTY))'],
+    ['that was empty', '', 'const seen = state ?? NONE; seen[data.sku] = true; return { ...seen }'],
+    ['that is a list', '', 'const list = state ?? LIST; list.push(data.sku); return [...list, "end"]'],
+    ['in a helper', 'const start = (state) => state ?? EMPTY', `const cart = start(state); ${OWN}; return cart`],
+    [
+      'in a closure',
+      'const start = ((first) => (state) => state ?? first)({ owner: null })',
+      `const cart = start(state); ${OWN}; return cart`,
+    ],
+    [
+      'of a bound function',
+      'const start = ((first) => first).bind(null, { owner: null })',
+      `const cart = start(); ${OWN}; return cart`,
+    ],
+    [
+      'in a method of a base class',
+      'class Base { start() { return EMPTY } }; const carts = new (class extends Base {})()',
+      `const cart = carts.start(); ${OWN}; return cart`,
+    ],
+    [
+      'in a Map',
+      'const FIRST = new Map([["cart", { owner: null }]])',
+      `const cart = FIRST.get("cart"); ${OWN}; return cart`,
+    ],
+    [
+      'behind a getter, as a compiler exports it',
+      'const other = { get FIRST() { return EMPTY } }',
+      `const cart = other.FIRST; ${OWN}; return cart`,
+    ],
+    [
+      'in a large table',
+      'const FIRST = Array.from({ length: 1000 }, () => ({ owner: null }))',
+      `const cart = FIRST[999]; ${OWN}; return cart`,
+    ],
+  ])('%s', (_name, source, fold) => {
+    expect(() => project([load(source, fold, mode)], EVENTS)).toThrow(/record 1: .*change a deep copy/);
+    const outcomes = outcomesOf(load(source, fold, mode));
+    expect(outcomes).toEqual([FAILURE, FAILURE, FAILURE]);
+    expect(outcomes[1]).not.toMatch(/ada|tea|250/);
+  });
+
+  test('that other keys have returned before', () => {
+    const fold = 'if (data.cart === "b") EMPTY.owner = data.user; return EMPTY';
+    expect(outcomesOf(load('', fold, mode))).toEqual(['{"owner":null,"cents":0,"lines":[]}', FAILURE, FAILURE]);
+  });
+
+  test('that a call has changed before it threw, or without returning it', () => {
+    for (const end of ['throw "no"', 'return "no"']) {
+      const fold = `if (data.cart === "b") return { ...EMPTY }; EMPTY.lines.push(data.sku); ${end}`;
+      expect(outcomesOf(load('', fold, mode), EVENTS.slice(0, 2))).toEqual([expect.stringContaining('no'), FAILURE]);
+    }
+  });
+
+  test('in a later state of the key', () => {
+    const fold = `const cart = EMPTY; ${OWN}; return cart`;
+    expect(outcomesOf(load('', fold, mode), EVENTS, '{}')).toEqual([FAILURE, FAILURE, FAILURE]);
+  });
+
+  test.each([
+    ['emit', 'emit = ({ data }) => { NONE.cart ??= data.key; return NONE }'],
+    ['key', 'key = ({ data }) => { LIST.push(data.cart); return LIST }'],
+  ])('also in %s', (_name, source) => {
+    expect(() => project([load(source, 'return 1', mode)], EVENTS)).toThrow(/record 1: .*change a deep copy/);
+  });
+});
+
+test('PRJ-1: the reason has the line of the change, or else the name of the constant', () => {
+  const reasonFor = (fold: string) => outcomesOf(load('', fold))[0];
+  expect(reasonFor('EMPTY.lines.push(1); return { ...EMPTY }')).toMatch(/^TypeError: Cannot .* at carts\.js:5:\d+$/);
+  expect(reasonFor('EMPTY.lines[0] ??= 1; return { ...EMPTY }')).toContain('a call has written into EMPTY.lines: ');
+});
+
+test('PRJ-1: keys whose results lack the change go on', () => {
+  const fold = 'if (data.cart === "b") return { lines: [] }; EMPTY.lines.push(data.sku); return EMPTY';
+  expect(outcomesOf(load('', fold))).toEqual([FAILURE, '{"lines":[]}', FAILURE]);
+});
+
+test('PRJ-1: an object that the module makes later cannot be changed once it was returned', () => {
+  const fold = 'first ??= { lines: [] }; first.lines.push(data.sku); return first';
+  expect(outcomesOf(load('let first', fold))).toEqual(['{"lines":["tea"]}', FAILURE, FAILURE]);
+});
+
+test.each([
+  ['returns a constant', '', 'return state ? { ...state, cents: data.cents } : EMPTY', { cents: 1 }, { cents: 0 }],
+  [
+    'has a cache',
+    'const upper = (sku) => (NONE[sku] ??= sku.toUpperCase())',
+    'return { ...(state ?? EMPTY), owner: upper(data.sku) }',
+    { owner: 'POT' },
+    { owner: 'CUP' },
+  ],
+  [
+    'caches what is no JSON',
+    'const format = (sku) => (NONE[sku] ??= new Intl.NumberFormat("en"))',
+    'return { [data.sku]: format(data.sku).format(data.cents) }',
+    { pot: '1' },
+    { cup: '900' },
+  ],
+  [
+    'fills a table at its first call',
+    'let isFilled = false; const fill = () => { if (!isFilled) LIST.push(7, 8); isFilled = true }',
+    'fill(); return { cents: LIST[1] }',
+    { cents: 8 },
+    { cents: 8 },
+  ],
+  [
+    'has getters and proxies that throw',
+    'const traps = { get a() { throw 1 }, b: new Proxy({}, { ownKeys() { throw 1 } }), c: new Uint8Array(9) }',
+    'return { cents: traps.c.length }',
+    { cents: 9 },
+    { cents: 9 },
+  ],
+])('PRJ-1: a module works if it %s', (_, source, fold, a, b) => {
+  expect(project([load(source, fold)], EVENTS)['cart']).toMatchObject({ a, b });
+  expect(EVENTS.some(Object.isFrozen)).toBe(false);
+});
+
+test('a cache that has grown is not read in each call', () => {
+  const fold = 'Object.defineProperty(NONE, data.sku, { enumerable: true, get: () => ++reads }); return reads';
+  const events = Array.from({ length: 200 }, (_, sku) => ({ sku }));
+  expect(new Set(outcomesOf(load('let reads = 0', fold), events).slice(100)).size).toBe(1);
+});
