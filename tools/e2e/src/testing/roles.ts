@@ -24,7 +24,8 @@ export function withRole(env: NodeJS.ProcessEnv, ...words: readonly string[]): N
     throw new Error('DYNAMODB_ENDPOINT would enforce no policies: use underPolicies(endpoint), or a fault proxy');
   const runs = (program: string): boolean => program.split(' ').every((word, at) => word === words[at]);
   const [, policies = []] = Object.entries(POLICIES).find(([program]) => runs(program)) ?? [];
-  const key = runs('tidemark tables') ? 'administrator' : roleKey(policies);
+  const foresees = runs('tidemark doctor') && Boolean(env.FOLD_REDUCERS);
+  const key = runs('tidemark tables') ? 'administrator' : roleKey(foresees ? ['FoldWorker'] : policies);
   return {
     ...env,
     AWS_ACCESS_KEY_ID: given?.startsWith(roleKey([])) ? given : key,
