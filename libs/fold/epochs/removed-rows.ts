@@ -1,6 +1,7 @@
 import type { StoredMark, Views } from '@tidemark/views';
 import { definitionOf, removedIn, definitionIn } from '../totals/revisions.ts';
 import { startsKindOf } from '../projections/emit-starts.ts';
+import { traceKindOf } from '../projections/record-trace.ts';
 import { failuresOf } from '../projections/failures.ts';
 
 /**
@@ -42,6 +43,7 @@ export function obsoleteKinds({ revisions }: StoredMark): string[] {
     kind,
     failuresOf(kind),
     startsKindOf(kind),
+    traceKindOf(startsKindOf(kind)),
   ]);
   // A total keeps the rows of a kind that a removed projection had too.
   const states = projected.filter((kind) => !definitionIn({ revisions })?.totals.some(({ name }) => name === kind));

@@ -3,7 +3,6 @@ import type { SeqRange, StoredMark } from '@tidemark/views';
 import type { Logger } from '@tidemark/kernel';
 import { hasProjections } from '../projections/projections.ts';
 import { type EmitTimelines, type StoredRecordsOptions, repairLosses } from '../projections/stored-records.ts';
-import { haveSameRules } from '../totals/revisions.ts';
 import type { MarkSaver } from './mark-saver.ts';
 import type { Rebuilds } from './rebuilds.ts';
 import type { RowSearches } from './row-searches.ts';
@@ -73,19 +72,15 @@ async function rebuildForLostRecords(options: RestoreOptions, stream: string): P
   const { views, rebuilds, saver, log } = options;
   const shown = await views.mark(stream);
   if (shown === null) return;
-  await repairLosses(options, stream, shown, async (hasForeign) => {
+  await repairLosses(options, stream, shown, async (firstCause) => {
     const build = await views.build(stream);
     if (build !== null) await rebuilds.replace(stream, build, saver);
     const isRebuilt = await rebuilds.replace(stream, shown, saver);
-    const hasOtherRules = hasForeign || !haveSameRules(shown, (await views.build(stream)) ?? shown);
-    const outcome = isRebuilt && hasOtherRules ? OTHER_RULES : describeOutcome(isRebuilt);
-    log.warn({ stream, epoch: shown.epoch }, `the view has emitted records that the restored log lacks${outcome}`);
+    if (!isRebuilt) await saver.noteLostRecords(stream, shown.epoch, firstCause);
+    const what = 'the view has emitted records that the restored log lacks';
+    log.warn({ stream, epoch: shown.epoch, firstCause: String(firstCause) }, what + describeOutcome(isRebuilt));
   });
 }
-
-/** To judge their events by the present rules would repeat history, because nothing says where they begin. */
-const OTHER_RULES =
-  ': those that other code or voids gave are not emitted again, so compare what your handlers have with the states';
 
 const describeOutcome = (isRebuilt: boolean): string =>
   isRebuilt ? ': it is rebuilt' : ', and cannot be rebuilt: ops were removed from the log';

@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { type Clock, Fault, LruMap, highest } from '@tidemark/kernel';
+import { type Clock, Fault, LruMap } from '@tidemark/kernel';
 import {
   ErasedMeanwhile,
   type Layouts,
@@ -18,6 +18,7 @@ import {
   streamName,
   withoutPartition,
 } from '@tidemark/wire';
+import type { TracedRecord } from './record-trace.ts';
 import type { EmittedRecord } from './state-fold.ts';
 
 export type EmitLog = Pick<OpStore, 'append' | 'appendIf' | 'ends' | 'floor' | 'readAhead'>;
@@ -41,10 +42,7 @@ interface Seen {
 }
 
 export interface AppendedRecords extends Pick<Seen, 'ownErasure'> {
-  /** The highest seq of the records. */
-  readonly newest: bigint;
-  /** The seq of the event that caused the first one. */
-  readonly firstCause: bigint;
+  readonly records: readonly TracedRecord[];
 }
 
 const APPEND_OPS_MAX = 500;
@@ -92,12 +90,12 @@ export class EmittedTables {
       return { ...emittedOp(emittedTable(kind), idOf(opId, key), text, cause, now), seenFloor };
     });
     try {
-      let newest = 0n;
+      const seqs: bigint[] = [];
       for (let at = 0; at < ops.length; at += APPEND_OPS_MAX) {
         const outcomes = await log.append(emittedStreamOf(source, kind), ops.slice(at, at + APPEND_OPS_MAX));
-        newest = highest(newest, ...outcomes.map(({ seq }) => seq));
+        seqs.push(...outcomes.map(({ seq }) => seq));
       }
-      return { newest, firstCause: records[0]!.seq, ownErasure };
+      return { records: records.map(({ seq, key }, at) => ({ seq: seqs[at]!, cause: seq, key })), ownErasure };
     } catch (thrown) {
       this.#seen.delete(name);
       throw thrown instanceof ErasedMeanwhile ? new Fault('unavailable', 'that table has just been erased') : thrown;

@@ -1,31 +1,44 @@
-import type { RegisterChange, Views } from '@tidemark/views';
-
 /**
  * What an epoch knows of its records in the log. Views that are kept through a restore can have judged an event whose
- * record the restored log lacks, and nothing else would show that (PRJ-5). Each member is a seq.
+ * record the restored log lacks, and nothing else would show that (PRJ-5). Any backup may be restored, so the trace has
+ * the cause of every record.
  */
-export interface RecordTrace {
-  /** The newest record in the emitted table. */
+import { hash } from 'node:crypto';
+import { highest } from '@tidemark/kernel';
+import type { RegisterChange, Views } from '@tidemark/views';
+
+/** Each member is a seq of the emitted table. */
+export interface TraceEnds {
+  /** The newest record. */
   readonly newest?: bigint;
-  /** The newest one that came from other code or voids. No build can compute it again. */
-  readonly foreign?: bigint;
   /** The base of the last timeline whose loss was dealt with. */
   readonly timeline?: bigint;
-  /** The end of the emitted table's last erasure before that newest record. */
+  /** The end of the table's last erasure before the newest record. */
   readonly erasure?: bigint;
-  /** The first event that may be judged again. Earlier ones had other code or voids. */
-  readonly since?: bigint;
-  /** The cause of the first record after that erasure. Earlier records were erased, and must not return. */
-  readonly afterErasure?: bigint;
-  /** A restore has lost the records from this event on, so a build with the same code and voids judges it again. */
-  readonly lostFrom?: bigint;
+}
+
+export interface TracedRecord {
+  /** Its seq in the emitted table. */
+  readonly seq: bigint;
+  /** The seq of the event that caused it. */
+  readonly cause: bigint;
+  readonly key: string;
 }
 
 const FIELD = 'records';
-const MEMBERS = ['newest', 'foreign', 'timeline', 'erasure', 'since', 'afterErasure', 'lostFrom'] as const;
+const ENDS = ['newest', 'timeline', 'erasure'] as const;
+/** With the longest keys, so many still fit into an item of DynamoDB. */
+const ROW_RECORDS_MAX = 200;
+const PAGE_ROWS = 1000;
+const PAGE_BYTES = 1024 * 1024;
 
-/** The traces of one projection in the epochs of one stream. Each member is a row beside the starts. */
-export class RecordTraces {
+export const traceKindOf = (startsKind: string): string => `${startsKind} trace`;
+
+/**
+ * The trace of one projection in the epochs of one stream. Each end is a row beside the starts. The records are lists
+ * in rows of another kind, whose ids begin with their highest seq.
+ */
+export class RecordTrace {
   readonly #views: Views;
   readonly #stream: string;
   readonly #startsKind: string;
@@ -36,14 +49,48 @@ export class RecordTraces {
     this.#startsKind = startsKind;
   }
 
-  async read(epoch: number): Promise<RecordTrace> {
-    const rows = await this.#views.registers(this.#stream, epoch, this.#startsKind, FIELD, MEMBERS);
-    return Object.fromEntries([...rows].map(([member, { value }]) => [member, BigInt(value)]));
+  async readEnds(epoch: number): Promise<TraceEnds> {
+    const rows = await this.#views.registers(this.#stream, epoch, this.#startsKind, FIELD, ENDS);
+    return Object.fromEntries([...rows].map(([end, { value }]) => [end, BigInt(value)]));
   }
 
-  /** Of two values, that with the higher `order` stays. */
-  async write(epoch: number, member: keyof RecordTrace, seq: bigint, order = seq): Promise<void> {
-    await this.#views.apply(this.#stream, epoch, [seqChange(this.#startsKind, member, FIELD, seq, order)]);
+  /** Yields pages of the shown epoch's records above that seq, without the erased ones. A record may come twice. */
+  async *readRecords(after: bigint, { erasure = 0n }: TraceEnds): AsyncGenerator<TracedRecord[]> {
+    const first = highest(after, erasure) + 1n;
+    for (let from: string | null = sortable(first); from !== null;) {
+      const page = await this.#views.documents(
+        this.#stream,
+        traceKindOf(this.#startsKind),
+        from,
+        PAGE_ROWS,
+        PAGE_BYTES,
+      );
+      const lists = page.documents.map(({ fields }) => fields.get(FIELD)!.members.get('')!.value);
+      yield lists.flatMap(parseRecords).filter(({ seq }) => seq >= first);
+      from = page.next;
+    }
+  }
+
+  /** An end only rises. */
+  async add(epoch: number, ends: TraceEnds, records: readonly TracedRecord[] = []): Promise<void> {
+    const changes = ENDS.flatMap((end) => (ends[end] ? seqChange(this.#startsKind, end, FIELD, ends[end]) : []));
+    for (let at = 0; at < records.length; at += ROW_RECORDS_MAX)
+      changes.push(this.#rowOf(records.slice(at, at + ROW_RECORDS_MAX)));
+    if (changes.length > 0) await this.#views.apply(this.#stream, epoch, changes);
+  }
+
+  /** Copies the trace of the shown epoch to the build. That also merges its small rows. */
+  async handOver(shownEpoch: number, buildEpoch: number): Promise<void> {
+    const ends = await this.readEnds(shownEpoch);
+    for await (const records of this.readRecords(0n, ends)) await this.add(buildEpoch, {}, records);
+    await this.add(buildEpoch, ends);
+  }
+
+  #rowOf(records: readonly TracedRecord[]): RegisterChange {
+    const value = JSON.stringify(records.map(({ seq, cause, key }) => [String(seq), String(cause), key]));
+    // Two workers may store different lists that end with the same record.
+    const id = `${sortable(highest(0n, ...records.map(({ seq }) => seq)))} ${hash('sha256', value).slice(0, 16)}`;
+    return { ...seqChange(traceKindOf(this.#startsKind), id, FIELD, 0n), value };
   }
 }
 
@@ -53,4 +100,11 @@ export function seqChange(kind: string, id: string, field: string, seq: bigint, 
   // The row has nothing of an op. With a seq it could look like the trace of one that a restore has lost.
   const version = { rank: 0n, lamport: order, site: 0n, seq: 0n };
   return { ...cell, effect: 'register', value: String(seq), rule: 'higher', version };
+}
+
+const sortable = (seq: bigint): string => String(seq).padStart(19, '0');
+
+function parseRecords(value: string): TracedRecord[] {
+  const rows = JSON.parse(value) as [seq: string, cause: string, key: string][];
+  return rows.map(([seq, cause, key]) => ({ seq: BigInt(seq), cause: BigInt(cause), key }));
 }

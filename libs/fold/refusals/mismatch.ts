@@ -50,12 +50,13 @@ export function refusalOfReducers(stream: string, mark: StoredMark, wanted: Stre
   return new ReadRefusal(wanted.code.hasModule ? 'reducer-older' : 'reducer-missing', stream, names);
 }
 
-/** Returns why the states of the epoch do not have exactly the ops of the log, or null if they have. */
+/** Returns why the states of the epoch do not match the ops and records of the log, or null if they do. */
 export function findLoss(stream: string, { watermark, notes }: StoredMark): ReadRefusal | null {
   if (watermark.floor > 0n) return new ReadRefusal('deleted-unfolded', stream, watermark.floor);
   // If new ops have reused the lost seqs, the states lack them, and that cannot be accepted.
   if (notes?.lostAfter !== undefined)
     return new ReadRefusal('lost-in-restore', stream, notes.lostAfter, notes.lostCommits === undefined);
+  if (notes?.recordsLostFrom !== undefined) return new ReadRefusal('records-lost', stream, notes.recordsLostFrom);
   const [vanished] = notes?.uncounted ?? [];
   return vanished === undefined ? null : new ReadRefusal('op-unreadable', stream, vanished.from);
 }

@@ -11,6 +11,13 @@ export function emitting(code = '', members: Partial<Projection<string, Entry>> 
   return { projections: [{ ...ACCOUNT, emit, ...members }] };
 }
 
+/** Returns a wrapper that awaits `disturb` before and after each call. */
+export function disturbedBy(disturb: () => Promise<void>) {
+  return <Args extends unknown[], Result>(call: (...args: Args) => Promise<Result>) =>
+    (...args: Args): Promise<Result> =>
+      disturb().then(() => call(...args).finally(disturb));
+}
+
 export class EmitRig extends ProjectionRig {
   /** Paused projections wait before each attempt, so this takes more turns. */
   override async run(): Promise<void> {

@@ -1,18 +1,35 @@
 import { Fault } from '@tidemark/kernel';
 import { SeededRandom } from '@tidemark/kernel/testing';
-import { EMITTED, EmitRig, emitting } from '../testing/emit.ts';
+import { EMITTED, EmitRig, disturbedBy, emitting } from '../testing/emit.ts';
 import { STREAM } from '../testing/projections.ts';
 import { aTotal, replacing } from '../testing/totals.ts';
 
 const SEEDS = 60;
 
-/** Version 0 fails a key at `!`. Each later one has records for other entries, and its number ends them. */
+/** Each version has records for other entries, and its number ends them. */
+function toldBy(version: number, key: string, state: string): string | null {
+  return [/\d$/, /[1x]$/, /[2x]$/][version % 3]!.test(state) ? `${key}${state}/${version}` : null;
+}
+
+/** Version 0 fails a key at `!`. */
 function moduleOf(version: number): object {
-  const last = [/\d$/, /[1x]$/, /[2x]$/][version % 3]!;
-  const emit = ({ data }: { data: { key: string; after: string | null } }) =>
-    last.test(data.after!) ? { told: `${data.key}${data.after}/${version}` } : null;
+  const emit = ({ data }: { data: { key: string; after: string | null } }) => {
+    const told = toldBy(version, data.key, data.after!);
+    return told === null ? null : { told };
+  };
   const fold = (state: string | null, { data }: { data: { add?: string } }) => (state ?? '') + data.add;
   return emitting('', version === 0 ? { emit } : { emit, fold });
+}
+
+/** Returns the records of that version for all these events. */
+function judge(version: number, entries: readonly string[]): { told: string; cause: number }[] {
+  const states = new Map<string, string>();
+  return entries.flatMap(([key, add], at) => {
+    const state = (states.get(key!) ?? '') + add;
+    states.set(key!, state);
+    const told = version === 0 && state.includes('!') ? null : toldBy(version, key!, state);
+    return told === null ? [] : [{ told, cause: at + 1 }];
+  });
 }
 
 function recordsOf(rig: EmitRig): { told: string; cause: number }[] {
@@ -20,12 +37,13 @@ function recordsOf(rig: EmitRig): { told: string; cause: number }[] {
   return ops.map(({ op }) => ({ told: JSON.parse(op.value!).told, cause: JSON.parse(op.extra).cause.seq }));
 }
 
-test('PRJ-5: after any history, kept views emit again exactly the lost records of their code, despite faults', async () => {
+test('PRJ-5: after any history, kept views judge each key again from its first lost record, despite faults', async () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
     const random = new SeededRandom(seed);
     const upTo = (n: number): number => Math.floor(random.fraction() * n);
     const rig = new EmitRig();
-    let [version, events] = [0, 0];
+    let version = 0;
+    const entries: string[] = [];
     rig.start('worker', moduleOf(version), 'v0');
     for (let step = 0; step < 14; step++) {
       const action = upTo(10);
@@ -35,27 +53,27 @@ test('PRJ-5: after any history, kept views emit again exactly the lost records o
         await rig.stop('worker');
         rig.start('worker', moduleOf(++version), `v${version}`);
       }
-      await rig.post('abc'[upTo(3)]! + '1122x!'[upTo(6)]!);
-      events++;
+      entries.push('abc'[upTo(3)]! + '1122x!'[upTo(6)]!);
+      await rig.post(entries.at(-1)!);
       await rig.run();
     }
     await rig.stop('worker');
     const before = recordsOf(rig);
     const kept = before.slice(0, upTo(before.length + 1));
-    const keptEvents = Math.max(events - upTo(4), ...kept.map(({ cause }) => cause));
+    const keptEvents = Math.max(entries.length - upTo(4), ...kept.map(({ cause }) => cause));
     const lost = before.slice(kept.length).filter(({ cause }) => cause <= keptEvents);
     const timelines = rig.restore({ [STREAM]: keptEvents, [EMITTED]: kept.length });
     await rig.announce(STREAM);
 
+    const hasFailedKeys = version === 0;
+    const wasHeldBack = (key: string, cause: number) => hasFailedKeys && entries.slice(0, cause).includes(`${key}!`);
+    if (upTo(4) === 0) version++;
     let isCalm = false;
     const disturb = async (): Promise<void> => {
       for (let turns = upTo(20); turns > 0; turns--) await Promise.resolve();
       if (!isCalm && upTo(12) === 0) throw new Fault('unavailable', 'lost');
     };
-    const shaky =
-      <Args extends unknown[], Result>(call: (...args: Args) => Promise<Result>) =>
-      (...args: Args) =>
-        disturb().then(() => call(...args).finally(disturb));
+    const shaky = disturbedBy(disturb);
     const { opStore, views: store } = rig;
     const views = replacing(store, {
       apply: shaky(store.apply.bind(store)),
@@ -64,8 +82,7 @@ test('PRJ-5: after any history, kept views emit again exactly the lost records o
       switchTo: shaky(store.switchTo.bind(store)),
     });
     const emitLog = replacing(opStore, { append: shaky(opStore.append.bind(opStore)) });
-    const log = { info() {}, warn: jest.fn() };
-    const options = { views, timelines, log, openEmitLog: async () => emitLog };
+    const options = { views, timelines, openEmitLog: async () => emitLog };
     const workers = ['x', 'y'].map((workerId) => rig.start(workerId, moduleOf(version), `v${version}`, options));
     await Promise.all(
       workers.map(async ({ worker }) => {
@@ -78,10 +95,10 @@ test('PRJ-5: after any history, kept views emit again exactly the lost records o
     workers[0]!.worker.sweepNow();
     await rig.run();
 
-    const due = lost.filter(({ told }) => told.endsWith(`/${version}`));
+    const isDue = ({ told, cause }: (typeof before)[number]): boolean =>
+      lost.some((record) => record.told[0] === told[0] && record.cause <= cause) || wasHeldBack(told[0]!, cause);
+    const due = judge(version, entries.slice(0, keptEvents)).filter(isDue);
     const byKey = (records: typeof before) => Map.groupBy(records, ({ told }) => told[0]);
     expect({ seed, records: byKey(recordsOf(rig)) }).toEqual({ seed, records: byKey([...kept, ...due]) });
-    const isWarned = log.warn.mock.calls.some(([, message]) => message.includes('other code or voids'));
-    expect({ seed, isSilent: due.length < lost.length && !isWarned }).toEqual({ seed, isSilent: false });
   }
 }, 60_000);

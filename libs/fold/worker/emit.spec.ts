@@ -1,12 +1,13 @@
 import { Fault } from '@tidemark/kernel';
 import { SeededRandom } from '@tidemark/kernel/testing';
+import type { Views } from '@tidemark/views';
 import { MemoryViews } from '@tidemark/views/testing';
 import { ReducedRules } from '../move/cell-rules.ts';
 import { moveViews } from '../move/move-views.ts';
 import { repairView, wrongDocuments } from '../operator/verify-view.ts';
 import { checkedReducers } from '../reducers/load.ts';
 import { withBuiltIn } from '../reducers/undeclared.ts';
-import { EMITTED, EmitRig, emitting } from '../testing/emit.ts';
+import { EMITTED, EmitRig, disturbedBy, emitting } from '../testing/emit.ts';
 import { ACCOUNT, type Entry, STREAM } from '../testing/projections.ts';
 import { anEvent } from '../testing/rig.ts';
 import { aTotal, replacing } from '../testing/totals.ts';
@@ -69,10 +70,7 @@ describe('PRJ-5: while the code stays the same', () => {
         for (let turns = upTo(10) === 0 ? upTo(2000) : upTo(5); turns > 0; turns--) await Promise.resolve();
         if (!isCalm && upTo(25) === 0) throw new Fault('unavailable', 'lost');
       };
-      const shaky =
-        <Args extends unknown[], Result>(call: (...args: Args) => Promise<Result>) =>
-        (...args: Args) =>
-          disturb().then(() => call(...args).finally(disturb));
+      const shaky = disturbedBy(disturb);
       const { opStore, views: store } = rig;
       const log = replacing(opStore, { append: shaky(opStore.append.bind(opStore)) });
       const views = replacing(store, {
@@ -204,17 +202,12 @@ describe('PRJ-5: no rebuild repeats history', () => {
 });
 
 describe('PRJ-5: views that are kept through a restore emit the records that the log has lost', () => {
-  const log = { info() {}, warn: jest.fn() };
-  const OTHER_RULES = expect.stringMatching(/emitted records .* other code or voids .* not emitted again/);
-  const warnings = () => log.warn.mock.calls.map(([, message]) => message);
-  beforeEach(() => void log.warn.mockClear());
-
   /** Restores the log to so many events and records, and starts a worker with the same code. */
   async function restore(rig: EmitRig, events: number, records: number, module = emitting(), digest = 'a') {
     for (const workerId of rig.living.keys()) await rig.stop(workerId);
     const timelines = rig.restore({ [STREAM]: events, [EMITTED]: records });
     await rig.announce(STREAM);
-    const deployed = rig.start('restored', module, digest, { log, timelines });
+    const deployed = rig.start('restored', module, digest, { timelines });
     await rig.run();
     return deployed;
   }
@@ -327,7 +320,7 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
     await rig.opStore.erase(EMITTED);
     rig.opStore.givenHeads.set(EMITTED, timelines.base);
     await rig.announce(STREAM);
-    rig.start('restored', emitting(), 'a', { log, timelines });
+    rig.start('restored', emitting(), 'a', { timelines });
     await rig.run();
     expect(await send(rig, 'a4')).toBe('a1234');
   });
@@ -355,24 +348,53 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
     await restart(rig, emitting('', LETTERS), 'b', 'ay');
     await restore(rig, 3, 1, emitting('', LETTERS), 'b');
     expect(rig.told()).toBe('a1 a1xy+');
-    expect(warnings()).not.toContainEqual(OTHER_RULES);
   });
 
-  test('and none by other code that comes with the restore, which the log says', async () => {
-    const rig = await running('a1 ax a2');
-    await restore(rig, 2, 1, emitting('', LETTERS), 'b');
-    expect(rig.told()).toBe('a1');
-    expect(warnings()).toContainEqual(OTHER_RULES);
+  test('other code that comes with the restore judges each key from its first lost record on', async () => {
+    const rig = await running('a1 ax bx a2 by ay');
+    await restore(rig, 6, 1, emitting('', LETTERS), 'b');
+    expect(rig.told()).toBe('a1 a1x2+ a1x2y+');
   });
 
-  test.each([undefined, 'ay'])('or that came after the backup, with the later events %s', async (later) => {
+  test.each([undefined, 'ay'])('as does code that came after the backup, with the later events %s', async (later) => {
     const rig = await running('a1 ax a2');
     await restart(rig, emitting('', LETTERS), 'b', later);
     rig.setFile(STREAM, { revision: 2, totals: [aTotal('other')] });
     await rig.run();
     await restore(rig, 3, 1, emitting('', LETTERS), 'b');
-    expect(rig.told()).toBe('a1');
-    expect(warnings()).toContainEqual(OTHER_RULES);
+    expect(rig.told()).toBe('a1 a1x2+');
+  });
+
+  test('also for a key that had caught up under earlier code', async () => {
+    const rig = await running('a! a1 b2 bx');
+    await restart(rig, emitting('', TOLERANT), 'b');
+    await restore(rig, 4, 1, emitting('', { ...TOLERANT, ...LETTERS }), 'c');
+    expect(rig.told()).toBe('b2 a!1+');
+  });
+
+  test('after a void, from the states without its events', async () => {
+    const rig = await running('a1 ax a2 a3');
+    rig.setFile(STREAM, { revision: 2, void: [voidOf('x'), voidOf('2')] });
+    await rig.run();
+    await restore(rig, 4, 1);
+    expect(rig.told()).toBe('a1 a13');
+  });
+
+  test('also if their trace has several pages, and rows that a rebuild has merged', async () => {
+    const rig = new EmitRig();
+    const documents: Views['documents'] = (stream, kind, after, limit) =>
+      rig.views.documents(stream, kind, after, kind.endsWith(' trace') ? 2 : limit);
+    const options = { views: replacing(rig.views, { documents }), pageOpsMax: 500 };
+    const entries = Array.from({ length: 450 }, (_, nth) => `${String.fromCodePoint(0x4e00 + nth)}1`);
+    rig.start('old', emitting(), 'a', options);
+    for (const entry of entries.splice(0, 9)) await send(rig, entry);
+    const told = await send(rig, entries.join(' '));
+    rig.setFile(STREAM, { revision: 2, totals: [aTotal('other')] });
+    await rig.run();
+    await rig.stop('old');
+    rig.start('restored', emitting(), 'b', { ...options, timelines: rig.restore({ [EMITTED]: 7 }) });
+    await rig.run();
+    expect([told.split(' ').length, rig.told()]).toEqual([450, told]);
   });
 
   test('and a projection of a domain passes the restore in a stream that is no table', async () => {
@@ -396,13 +418,30 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
     expect([await send(rig, 'a3'), await rig.epochsOf()]).toEqual(['a1 a12 a123', [1, undefined]]);
   });
 
-  test('and a log that cannot be folded again keeps its states readable, with a warning in the log', async () => {
+  test('where ops were deleted they cannot, so reads and records wait until the loss is accepted', async () => {
     const rig = await running('a1 a2');
     rig.opLog.floors.set(STREAM, 1n);
-    await rig.stop('old');
-    const { read } = rig.start('restored', emitting(), 'a', { log, timelines: rig.restore({ [EMITTED]: 1 }) });
-    expect([await send(rig, 'a3'), await read('account', 'a')]).toEqual(['a1 a123', '123']);
-    expect(warnings()).toContainEqual(expect.stringMatching(/emitted records .* cannot be rebuilt/));
+    const { read, operator, worker } = await restore(rig, 2, 1);
+    const cause = /a restore has lost records .* from seq 2 on.* tidemark fold rebuild 0.events --accept-loss/;
+    expect([await send(rig, 'a3'), await read('account', 'a')]).toEqual(['a1', expect.stringMatching(cause)]);
+    expect(worker.status().mismatches).toEqual([expect.stringMatching(cause)]);
+    await operator.acceptRebuild(STREAM);
+    await rig.run();
+    expect([rig.told(), await read('account', 'a')]).toEqual(['a1 a123', '123']);
+  });
+
+  test.each([
+    ['only those of lost events', 2, ['after seq 2']],
+    ['others too', 1, ['after seq 2', 'from seq 2 on']],
+  ])('where ops were deleted and %s are lost, each loss is accepted by itself', async (_, records, causes) => {
+    const rig = await running('a1 a2 a3');
+    rig.opLog.floors.set(STREAM, 1n);
+    const { read, operator } = await restore(rig, 2, records);
+    for (const cause of causes) {
+      expect(await read('account', 'a')).toContain(cause);
+      await operator.acceptRebuild(STREAM);
+    }
+    expect(await read('account', 'a')).toBe('123');
   });
 });
 

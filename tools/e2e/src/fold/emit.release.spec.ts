@@ -100,27 +100,70 @@ test.each(STORES)('PRJ-5: on %s, records come once through a kill, an edit, a re
   await untilPasses(async () => expect(await site.tidemark('pull', '0.renamed_emitted')).toContain('d1'));
 });
 
-test('PRJ-5: on DynamoDB, views that are kept through a restore emit a record that the backup lacks', async () => {
-  await using site = await CallsSite.on('dynamodb', servers);
-  await prepare(site);
-  await site.start(['relay', 'ingest']);
-  await startWorker(site);
-  await send(site, 'aa');
-  await expectTold(site, 'a2');
-  await site.stop(['fold-worker']);
-  await send(site, 'aa');
-  await untilPasses(async () => expect(await headOf(site, '0.calls')).toMatchObject({ head: 4 }));
-  const putBack = await copyStores(site);
-  await startWorker(site);
-  await site.get('fold-worker', '/v1/streams/0.calls/documents/spent?min_seq=head&wait=55');
+describe('PRJ-5: on DynamoDB, views that are kept through a restore, where the backup lacks a record', () => {
+  const STATES = '/v1/streams/0.calls/documents/spent?min_seq=head&wait=55';
 
-  await site.stop();
-  await site.tidemark('restore', ...(await putBack(true)));
-  await site.start(['relay', 'ingest']);
-  await startWorker(site);
-  await send(site, 'aa');
-  await untilPasses(async () => expect(await site.tidemark('pull', EMITTED)).toContain('a6'));
-  expect((await site.tidemark('pull', EMITTED)).match(/a\d(?=")/g)).toEqual(['a2', 'a4', 'a6']);
+  /** Takes a backup that has the fourth event but not its record. The views then get that event. */
+  async function backUp(site: CallsSite, deletesOps = false) {
+    await prepare(site);
+    const writeRules = (...rules: object[]) => site.write('retention.json', { rules });
+    if (deletesOps) site.set({ RELAY_RETENTION_FILE: writeRules(), RELAY_RETENTION_SECS: '1', FOLD_SWEEP_SECS: '10' });
+    await site.start(['relay', 'ingest']);
+    await startWorker(site);
+    await send(site, 'aa');
+    await expectTold(site, 'a2');
+    await site.get('fold-worker', STATES);
+    if (deletesOps) {
+      writeRules({ streams: ['0.calls'], age: '1s', then: 'delete' });
+      await untilPasses(async () => expect(await headOf(site, '0.calls')).toMatchObject({ floor: 1 }));
+      writeRules();
+    }
+    await site.stop(['fold-worker']);
+    await send(site, 'aa');
+    await untilPasses(async () => expect(await headOf(site, '0.calls')).toMatchObject({ head: 4 }));
+    const putBack = await copyStores(site);
+    await startWorker(site);
+    await site.get('fold-worker', STATES);
+    return async (keepsViews: boolean) => {
+      await site.stop();
+      await site.tidemark('restore', ...(await putBack(keepsViews)));
+      await site.start(['relay', 'ingest']);
+      await startWorker(site);
+    };
+  }
+
+  async function expectStored(site: CallsSite, records: string): Promise<void> {
+    await send(site, 'aa');
+    await untilPasses(async () => expect(await site.tidemark('pull', EMITTED)).toContain('a6'));
+    expect((await site.tidemark('pull', EMITTED)).match(/a\d(?=")/g)!.join(' ')).toBe(records);
+  }
+
+  test.each([
+    ['the same code', 2, 'a2 a4 a6'],
+    ['other code, which repeats no earlier event', 1, 'a2 a4 a5 a6'],
+  ])('emit it again with %s', async (_, nth, records) => {
+    await using site = await CallsSite.on('dynamodb', servers);
+    const restore = await backUp(site);
+    writeModule(site, nth);
+    await restore(true);
+    await expectStored(site, records);
+  });
+
+  test.each([
+    ['restore the views too', 'a2 a4 a6'],
+    ['tidemark fold rebuild 0.calls --accept-loss', 'a2 a6'],
+  ])('refuse reads if ops were deleted, until you follow "%s"', async (fix, records) => {
+    await using site = await CallsSite.on('dynamodb', servers);
+    const restore = await backUp(site, true);
+    await restore(true);
+    const response = await site.fetch('fold-worker', STATES);
+    expect([response.status, await response.text()]).toEqual([409, like(fix)]);
+    await untilPasses(async () => expect(await site.run('status')).toMatchObject({ stdout: like(fix) }));
+    if (fix.startsWith('tidemark')) await site.tidemark(...fix.split(' ').slice(1));
+    else await restore(false);
+    await expectStored(site, records);
+    await site.get('fold-worker', STATES);
+  });
 });
 
 test('PRJ-5: --replace says that it emits again, and a consumer gets the records under their earlier ids', async () => {

@@ -31,19 +31,27 @@ export class Emitted {
   #backup = this.#checked;
   /** The versions that have run since the last check, and the running one last. Null is one without `emit`. */
   #versions: (number | null)[] = [];
+  #versionsSinceBackup: (number | null)[] = [];
   #versionsOfBackup: (number | null)[] = [];
+  /** Whether the voids have changed since the backup, or the sales were erased. */
+  #hasOtherSales = false;
 
   deploy(version: number | null): void {
     this.#versions.push(version);
+    this.#versionsSinceBackup.push(version);
   }
 
   backUp(): void {
     [this.#backup, this.#versionsOfBackup] = [this.#checked, [...this.#versions]];
+    [this.#versionsSinceBackup, this.#hasOtherSales] = [[...this.#versions], false];
   }
 
-  /** Newer views cannot emit a record that the backup lacks, if the code or the voids have changed since. */
+  /** Newer views may have judged a saved sale without a record, by other code or voids. It then gets none. */
   restore(saved: readonly Entry[]): void {
-    const unsure = new Set([...this.#backup.unsure, ...saved.map(({ amount }) => amount)]);
+    const isDue = (amount: number): boolean =>
+      !this.#hasOtherSales &&
+      this.#versionsSinceBackup.every((version) => version !== null && hasRecord(amount, version));
+    const unsure = new Set([...this.#backup.unsure, ...saved.flatMap(({ amount }) => (isDue(amount) ? [] : amount))]);
     this.#checked = { ...this.#backup, unsure };
     this.#versions = [...this.#versionsOfBackup.filter((version) => version === null), this.#versions.at(-1) ?? null];
   }
@@ -70,6 +78,7 @@ export class Emitted {
     }
 
     const voids = shownOf(model).voids.length;
+    this.#hasOtherSales ||= voids !== this.#checked.voids || erasures !== this.#checked.erasures;
     const hadOneFailure = this.#versions.length === 1 && this.#versions[0] !== null && voids === this.#checked.voids;
     const amountsOf = (entries: readonly Entry[]): number[] => entries.map(({ amount }) => amount);
     const passed = amountsOf(sales.filter((sale) => !held.includes(sale)));
