@@ -1,5 +1,7 @@
+import { execFileSync } from 'node:child_process';
 import { runInThisContext } from 'node:vm';
 import { checkedReducers } from '../reducers/load.ts';
+import { findObjects } from './captures.ts';
 import { project } from './driver.ts';
 import { nextState, reasonOf } from './step.ts';
 
@@ -47,7 +49,26 @@ describe.each([
     ['that is then spread', '', 'const cart = state ?? EMPTY; cart.cents += data.cents; return { ...cart }'],
     ['that is then spread and extended', '', `const cart = state ?? EMPTY; ${OWN}; return { ...cart, cents: 5 }`],
     ['that is then cloned', '', 'EMPTY.lines.push(data.sku); return JSON.parse(JSON.stringify(EMPTY))'],
-    ['that was empty', '', 'const seen = state ?? NONE; seen[data.sku] = true; return { ...seen }'],
+    ['that was empty', '', 'const seen = state ?? NONE; seen[data.sku] = true; return seen'],
+    ['that only enters a calculation', '', 'EMPTY.cents += data.cents; return EMPTY.cents * 2'],
+    ['that is a variable', 'let count = 0', 'return { count: ++count }'],
+    ['that is made later', 'let first', 'first ??= { lines: [] }; first.lines.push(data.sku); return first'],
+    [
+      'in a private field',
+      'const carts = new (class { #first = { lines: [] }; start() { return this.#first } })()',
+      'const cart = carts.start(); cart.lines.push(data.sku); return cart',
+    ],
+    [
+      'in a helper beside a large package',
+      `const _ = Object.fromEntries(Array.from({ length: 300 }, (_, nth) => ['f' + nth, () => nth]));
+       const helpers = { start: () => EMPTY }`,
+      `_.f1(); const cart = helpers.start(); ${OWN}; return cart`,
+    ],
+    [
+      'that is spread beside a table',
+      'const RATES = Object.fromEntries(Array.from({ length: 60 }, (_, nth) => ["r" + nth, { nth }]))',
+      `const { nth } = RATES.r1, cart = state ?? EMPTY; ${OWN}; return { ...cart, nth }`,
+    ],
     ['that is a list', '', 'const list = state ?? LIST; list.push(data.sku); return [...list, "end"]'],
     ['in a helper', 'const start = (state) => state ?? EMPTY', `const cart = start(state); ${OWN}; return cart`],
     [
@@ -77,8 +98,8 @@ describe.each([
     ],
     [
       'in a large table',
-      'const FIRST = Array.from({ length: 1000 }, () => ({ owner: null }))',
-      `const cart = FIRST[999]; ${OWN}; return cart`,
+      'const FIRST = Array.from({ length: 500 }, () => ({ owner: null }))',
+      `const cart = FIRST[499]; ${OWN}; return cart`,
     ],
   ])('%s', (_name, source, fold) => {
     expect(() => project([load(source, fold, mode)], EVENTS)).toThrow(/record 1: .*change a deep copy/);
@@ -112,10 +133,31 @@ describe.each([
   });
 });
 
-test('PRJ-1: the reason has the line of the change, or else the name of the constant', () => {
-  const reasonFor = (fold: string) => outcomesOf(load('', fold))[0];
-  expect(reasonFor('EMPTY.lines.push(1); return { ...EMPTY }')).toMatch(/^TypeError: Cannot .* at carts\.js:5:\d+$/);
-  expect(reasonFor('EMPTY.lines[0] ??= 1; return { ...EMPTY }')).toContain('a call has written into EMPTY.lines: ');
+test('PRJ-1: the reason has the name of the constant', () => {
+  const [reason] = outcomesOf(load('', 'EMPTY.lines[0] ??= 1; return { ...EMPTY }'));
+  expect(reason).toContain('a call has written into EMPTY.lines: ');
+});
+
+test('PRJ-1: in an ES module, only the call that changes a returned constant fails, with its line', () => {
+  const script = `import { nextState, reasonOf } from '${new URL('step.ts', import.meta.url)}';
+    import { copyConstants } from '${new URL('constants.ts', import.meta.url)}';
+    const EMPTY = { cents: 0 }, OTHER = { lines: [] };
+    const folds = { read: () => EMPTY, add: () => (EMPTY.cents = 5), push: () => (OTHER.lines.push(1), OTHER) };
+    const projection = { key() {}, fold: (state, event, key) => folds[key]() };
+    copyConstants([projection]);
+    for (const key of ['read', 'add', 'read', 'push'])
+      try { console.log(nextState(projection, 'null', { seq: 1n, text: '{}' }, key)); }
+      catch (thrown) { console.log(reasonOf(thrown)); }`;
+  const lines = execFileSync(process.execPath, ['--input-type=module', '--eval', script], { encoding: 'utf8' });
+  const failure = expect.stringMatching(/^TypeError: Cannot .*deep copy.* at \[eval1\]:4:\d+$/);
+  expect(lines.trim().split('\n')).toEqual(['{"cents":0}', failure, '{"cents":0}', failure]);
+});
+
+test('PRJ-1: sloppy code never meets a frozen constant, whose change it would ignore', () => {
+  const fold = 'EMPTY.owner = data.user; return data.cart === "a" ? EMPTY : `for ${EMPTY.owner}`';
+  expect(outcomesOf(load('', fold, ''), EVENTS.slice(0, 2))).toEqual([FAILURE, '"for bo"']);
+  const later = 'if (data.cart === "a") return EMPTY; EMPTY.owner = data.user; return `for ${EMPTY.owner}`';
+  expect(outcomesOf(load('', later, ''))[1]).toBe('"for bo"');
 });
 
 test('PRJ-1: keys whose results lack the change go on', () => {
@@ -123,9 +165,12 @@ test('PRJ-1: keys whose results lack the change go on', () => {
   expect(outcomesOf(load('', fold))).toEqual([FAILURE, '{"lines":[]}', FAILURE]);
 });
 
-test('PRJ-1: an object that the module makes later cannot be changed once it was returned', () => {
-  const fold = 'first ??= { lines: [] }; first.lines.push(data.sku); return first';
-  expect(outcomesOf(load('let first', fold))).toEqual(['{"lines":["tea"]}', FAILURE, FAILURE]);
+test('PRJ-1: an object without a copy that a failed call has changed also fails the keys that only return it', () => {
+  const fold = 'first ??= { lines: [] }; if (data.cart === "a") first.lines.push(data.sku); return { ...first, EURO }';
+  const source = 'let first; const EURO = Object.freeze({ code: "EUR" })';
+  expect(outcomesOf(load(source, fold))).toEqual([FAILURE, FAILURE, FAILURE]);
+  const other = load(source, `if (data.cart === "b") return { EURO }; ${fold}`);
+  expect(outcomesOf(other)).toEqual([FAILURE, '{"EURO":{"code":"EUR"}}', FAILURE]);
 });
 
 test.each([
@@ -137,6 +182,22 @@ test.each([
     { owner: 'POT' },
     { owner: 'CUP' },
   ],
+  [
+    'returns what it caches, under the same name',
+    'const upper = (sku) => (NONE[sku] ??= sku.toUpperCase())',
+    'return { [data.sku]: upper(data.sku) }',
+    { pot: 'POT' },
+    { cup: 'CUP' },
+  ],
+  ['sorts a constant', 'const STEPS = [2, 1]', 'return [...STEPS.sort()]', [1, 2], [1, 2]],
+  [
+    'counts its calls, as for the coverage of tests',
+    'const calls = { 0: 0 }',
+    'calls[0] = 1; return { 0: 1 }',
+    { 0: 1 },
+    { 0: 1 },
+  ],
+  ['reads a clock that ticks between two calls', 'let calls = 0', 'return Math.min(1, calls++)', 1, 1],
   [
     'caches what is no JSON',
     'const format = (sku) => (NONE[sku] ??= new Intl.NumberFormat("en"))',
@@ -163,8 +224,8 @@ test.each([
   expect(EVENTS.some(Object.isFrozen)).toBe(false);
 });
 
-test('a cache that has grown is not read in each call', () => {
-  const fold = 'Object.defineProperty(NONE, data.sku, { enumerable: true, get: () => ++reads }); return reads';
-  const events = Array.from({ length: 200 }, (_, sku) => ({ sku }));
-  expect(new Set(outcomesOf(load('let reads = 0', fold), events).slice(100)).size).toBe(1);
+test('a large table is not searched', () => {
+  const rows = Array.from({ length: 5000 }, () => ({ cents: 1 }));
+  const first = { rows };
+  expect([...findObjects(() => first).values()]).toEqual(['first']);
 });

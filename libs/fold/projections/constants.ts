@@ -1,12 +1,14 @@
 /**
  * All keys and tenants share the objects of a module, such as a constant first state. What one call writes into such an
- * object must not reach the results of others (PRJ-1). So these objects are copied before the first call, and each
- * result is compared with the copies.
+ * object must not reach the results of others (PRJ-1). There are two checks:
  *
- * Freezing them instead would break the caches of bundled packages, and sloppy code would ignore its own assignments.
+ * 1. The objects that the code can reach are copied before its first call. A result may not have one that has changed.
+ * 2. The search misses some, such as those that are made later. So results are frozen, and some calls are repeated.
+ *
+ * Freezing the whole module instead would break the caches of bundled packages.
  */
-import { type Members, findObjects, isObject } from './captures.ts';
-import { writeExact } from './exact-json.ts';
+import { type Members, findObjects, isInEsModule, isObject } from './captures.ts';
+import { BadResult, writeExact } from './exact-json.ts';
 import type { Projection } from './projection.ts';
 
 interface Constant {
@@ -14,80 +16,101 @@ interface Constant {
   readonly name: string;
   /** Its members before the first call. */
   readonly copy: Members;
-  readonly size: number;
+  readonly names: readonly string[];
 }
 
-/** Each call looks for copies of changes, so that covers only the nearest constants, with so many members in all. */
-const WATCHED_MEMBERS_MAX = 64;
+/** What is known of one function of a projection. */
+interface Guard {
+  /** Sloppy code ignores an assignment to a frozen object, so its constants are only compared. */
+  readonly isStrict: boolean;
+  /** The nearest constants that look like a state. A result may be a spread of one. */
+  readonly templates: readonly Constant[];
+}
+
+export const SHARED_FIX = 'change a deep copy, because all keys share the objects of a module';
+
+/** Each call compares all templates, so they are few and small. */
+const TEMPLATES_MAX = 8;
+const TEMPLATE_MEMBERS_MAX = 32;
+/** Two results may differ because a clock has ticked, which harms no other key. So many do not. */
+const DIFFERENT_RESULTS_MAX = 5;
 
 const constants = new WeakMap<object, Constant>();
-/** The nearest constants of each function of a projection. */
-const watched = new WeakMap<object, Set<Constant>>();
+const guards = new WeakMap<object, Guard>();
+/** The objects without a copy that a failed call may have changed. */
+const damaged = new WeakSet<object>();
 
 /** Call it before the first call of any of the projections. */
 export function copyConstants(projections: readonly Projection[]): void {
-  for (const { key, fold, emit } of projections)
-    for (const code of [key, fold, emit]) if (code && !watched.has(code)) watched.set(code, copyConstantsOf(code));
-}
-
-/** Returns the nearest ones. */
-function copyConstantsOf(code: object): Set<Constant> {
-  const nearest = new Set<Constant>();
-  let members = 0;
-  for (const [object, name] of findObjects(code)) {
-    const constant = constants.get(object) ?? { object, name, copy: { ...object }, size: Object.keys(object).length };
-    constants.set(object, constant);
-    if (members + constant.size >= WATCHED_MEMBERS_MAX) continue;
-    members += constant.size + 1;
-    nearest.add(constant);
+  for (const code of projections.flatMap(({ key, fold, emit }) => [key, fold, emit])) {
+    if (code === undefined || guards.has(code)) continue;
+    const reached = Array.from(findObjects(code), ([object, name]) =>
+      constants.getOrInsertComputed(object, () => ({ object, name, copy: { ...object }, names: Object.keys(object) })),
+    );
+    guards.set(code, { isStrict: isInEsModule(code), templates: reached.filter(isTemplate).slice(0, TEMPLATES_MAX) });
   }
-  return nearest;
 }
 
-/** Returns a changed constant that a result of `code` has, or whose change it has copied. `text` is its JSON. */
-export function findChange(code: object, result: unknown, text: string): Constant | undefined {
-  const nearest = watched.get(code);
-  for (const constant of nearest ?? []) {
-    if (!isChanged(constant)) continue;
-    if (hasCopy(text, constant)) return constant;
-    // It is a cache, which would make each call slower as it grows.
-    if (Object.keys(constant.object).length > WATCHED_MEMBERS_MAX) nearest!.delete(constant);
+/** A cache begins empty, and lists and the counters of a coverage tool have numbers as names. */
+const isTemplate = ({ names }: Constant): boolean => names.length <= TEMPLATE_MEMBERS_MAX && /^\D/.test(names[0] ?? '');
+
+/**
+ * Throws BadResult if a result of `code` has a change of its module, or what `repeat` throws. `repeat` makes the same
+ * call again, which finds further changes, and the line of most.
+ */
+export function checkResult(code: object, result: unknown, repeat?: { call(): unknown; readonly text: string }): void {
+  const { isStrict = false, templates = [] } = guards.get(code) ?? {};
+  const found: Found = { frozen: [], changed: undefined };
+  if (isObject(result)) {
+    found.changed = templates.find((template) => isChanged(template) && isSpreadOf(result as Members, template))?.name;
+    freeze(result, isStrict, found);
   }
-  return isObject(result) ? findWithin(result) : undefined;
-}
-
-/** An object that the module has made since it was loaded has no copy. Freezing it makes the next change throw. */
-function findWithin(object: object): Constant | undefined {
-  const constant = constants.get(object);
-  if (constant === undefined) Object.freeze(object);
-  else if (isChanged(constant)) return constant;
-  for (const member of Array.isArray(object) ? object : Object.values(object)) {
-    const changed = isObject(member) ? findWithin(member) : undefined;
-    if (changed !== undefined) return changed;
-  }
-  return undefined;
-}
-
-function isChanged({ object, copy, size }: Constant): boolean {
-  const names = Object.keys(object);
-  return names.length !== size || names.some((name) => !Object.is(object[name], copy[name]));
-}
-
-/** Whether a list in the text begins with all items of the list, or an object has a changed member of the object. */
-function hasCopy(text: string, { object, copy }: Constant): boolean {
-  const has = (part: string | undefined, end: string): boolean =>
-    part !== undefined && (text.includes(part + end) || text.includes(`${part},`));
-  if (Array.isArray(object)) return object.length > 0 && has(textOf(object)?.slice(0, -1), ']');
-  return Object.entries(object).some(
-    ([name, value]) => value !== undefined && value !== copy[name] && has(textOf({ [name]: value })?.slice(1, -1), '}'),
-  );
-}
-
-/** Returns undefined for a value that no result can have. */
-function textOf(value: object): string | undefined {
   try {
-    return writeExact(value);
-  } catch {
-    return undefined;
+    if (repeat !== undefined) checkRepeats(repeat.call, repeat.text);
+  } catch (thrown) {
+    for (const object of found.frozen) damaged.add(object);
+    throw thrown;
   }
+  if (found.changed !== undefined)
+    throw new BadResult(`the result has what a call has written into ${found.changed.slice(-100)}: ${SHARED_FIX}`);
+}
+
+interface Found {
+  /** The objects without a copy that were not frozen before. */
+  readonly frozen: object[];
+  /** The name of a changed object. */
+  changed: string | undefined;
+}
+
+function freeze(object: object, isStrict: boolean, found: Found): void {
+  const constant = constants.get(object);
+  if (constant !== undefined) {
+    if (isChanged(constant)) found.changed = constant.name;
+  } else if (Object.isExtensible(object)) found.frozen.push(object);
+  else if (damaged.has(object)) found.changed = 'an object of its module';
+  for (const member of Array.isArray(object) ? object : Object.values(object))
+    if (isObject(member)) freeze(member, isStrict, found);
+  if (constant === undefined || isStrict) Object.freeze(object);
+}
+
+function checkRepeats(call: () => unknown, first: string): void {
+  let last = first;
+  for (let results = 1; results < DIFFERENT_RESULTS_MAX; results++) {
+    const next = writeExact(call());
+    if (next === last) return;
+    last = next;
+  }
+  throw new BadResult(`fold gave another result each time for one event: use no random values, and ${SHARED_FIX}`);
+}
+
+function isChanged({ object, copy, names }: Constant): boolean {
+  const now = Object.keys(object);
+  return now.length !== names.length || now.some((name) => !Object.is(object[name], copy[name]));
+}
+
+/** Whether the result has all members of the template, and one of them with its changed value. */
+function isSpreadOf(result: Members, { object, copy }: Constant): boolean {
+  const names = Object.keys(object);
+  const hasChange = (name: string): boolean => object[name] !== copy[name] && object[name] === result[name];
+  return names.every((name) => Object.hasOwn(result, name)) && names.some(hasChange);
 }
