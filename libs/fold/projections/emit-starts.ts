@@ -2,21 +2,21 @@
  * Says from which event on an epoch emits (PRJ-5). Its predecessors have judged the events before that.
  *
  * The starts are rows of the kind `(emits) KIND`. The row ANY_KEY has the start of all keys, and shows that the epoch
- * emits. A key has a row of its own if it begins earlier, because it had failed or a restore has lost its records.
+ * emits. A key has a row of its own if it begins earlier, because it had failed in an earlier epoch.
  */
 import { highest, lowest } from '@tidemark/kernel';
 import type { StoredMark, Views } from '@tidemark/views';
 import { I64_MAX } from '@tidemark/wire';
 import { ANY_KEY, failuresOf, mayHaveFailed } from './failures.ts';
 import { type Projections, projectedKinds } from './projections.ts';
-import { RecordTrace, type TracedRecord, seqChange } from './record-trace.ts';
+import { RecordTrace, type TracedRecord, type YieldNow, seqChange } from './record-trace.ts';
 
 /** Returns the seq of the first event of a key. */
 export type Starts = (key: string) => bigint;
 
 const PREFIX = '(emits) ';
 const FIELD = 'body';
-/** Has the cause of a key's first record that a restore has lost. */
+/** Has the first cause of the records that a restore has lost, for all keys and for each that had caught up. */
 const LOST = 'lost';
 const PAGE_KEYS = 500;
 
@@ -69,7 +69,8 @@ export class EmitStarts {
     const lostAt = shown.notes?.lostCommits?.from ?? next;
     const unjudged: Starts = (key) => highest(starts(key), lowest(next, lostAt, failedAt(ANY_KEY), failedAt(key)));
     const lost = await this.#views.registers(this.#stream, shown.epoch, startsKindOf(this.#kind), LOST, withAny(keys));
-    return (key) => lowest(unjudged(key), BigInt(lost.get(key)?.value ?? I64_MAX));
+    const lostFrom = (key: string): bigint => BigInt(lost.get(key)?.value ?? I64_MAX);
+    return (key) => lowest(unjudged(key), lostFrom(ANY_KEY), lostFrom(key));
   }
 
   /** Of two starts of a key, the later one stays. */
@@ -78,7 +79,7 @@ export class EmitStarts {
     if (changes.length > 0) await this.#views.apply(this.#stream, epoch, changes);
   }
 
-  /** Makes later builds judge each of these keys again, from the earliest cause of its lost records. */
+  /** Makes later builds judge the events again, from the earliest cause of these lost records on. */
   async noteLost(epoch: number, records: readonly TracedRecord[]): Promise<void> {
     const changes = [...Map.groupBy(records, ({ key }) => key)].map(([key, ofKey]) => {
       const first = ofKey.reduce((low, { cause }) => lowest(low, cause), I64_MAX);
@@ -88,7 +89,7 @@ export class EmitStarts {
   }
 
   /** Stores in the build what `readUnjudged` returns, and the trace. */
-  async handOver(shown: StoredMark, build: StoredMark): Promise<void> {
+  async handOver(shown: StoredMark, build: StoredMark, yieldNow?: YieldNow): Promise<void> {
     const ofAny = await this.readUnjudged(shown);
     if (ofAny === null) return;
     for (const kind of [failuresOf(this.#kind), startsKindOf(this.#kind)]) {
@@ -100,9 +101,10 @@ export class EmitStarts {
         const earlier = keys.filter((key) => starts(key) < ofAny(ANY_KEY));
         await this.write(build.epoch, earlier, starts);
         after = page.next;
+        await yieldNow?.();
       } while (after !== null);
     }
-    await this.trace.handOver(shown.epoch, build.epoch);
+    await this.trace.handOver(shown.epoch, build.epoch, yieldNow);
     // After another worker's switch, the pages were those of the wrong epoch.
     if ((await this.#views.mark(this.#stream))?.epoch === shown.epoch) await this.write(build.epoch, [ANY_KEY], ofAny);
   }
@@ -117,13 +119,14 @@ export async function handOverStarts(
   ours: Projections,
   stream: string,
   build: StoredMark,
+  yieldNow?: YieldNow,
 ): Promise<void> {
   const emitting = ours.ofEpoch(build.revisions)?.filter(({ emit }) => emit !== undefined);
   // A worker without the build's code cannot tell which kinds emit.
   const kinds = emitting?.map(({ kind }) => kind) ?? projectedKinds(build.revisions);
   const shown = kinds.length > 0 ? await views.mark(stream) : null;
   if (shown === null || shown.epoch >= build.epoch || !continues(build, shown)) return;
-  for (const kind of kinds) await new EmitStarts(views, stream, kind).handOver(shown, build);
+  for (const kind of kinds) await new EmitStarts(views, stream, kind).handOver(shown, build, yieldNow);
 }
 
 const withAny = (keys: readonly string[]): string[] => [...new Set([ANY_KEY, ...keys])];

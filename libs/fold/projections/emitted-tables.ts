@@ -18,7 +18,6 @@ import {
   streamName,
   withoutPartition,
 } from '@tidemark/wire';
-import type { TracedRecord } from './record-trace.ts';
 import type { EmittedRecord } from './state-fold.ts';
 
 export type EmitLog = Pick<OpStore, 'append' | 'appendIf' | 'ends' | 'floor' | 'readAhead'>;
@@ -42,7 +41,8 @@ interface Seen {
 }
 
 export interface AppendedRecords extends Pick<Seen, 'ownErasure'> {
-  readonly records: readonly TracedRecord[];
+  /** The seq of each record. */
+  readonly seqs: readonly bigint[];
 }
 
 const APPEND_OPS_MAX = 500;
@@ -95,7 +95,7 @@ export class EmittedTables {
         const outcomes = await log.append(emittedStreamOf(source, kind), ops.slice(at, at + APPEND_OPS_MAX));
         seqs.push(...outcomes.map(({ seq }) => seq));
       }
-      return { records: records.map(({ seq, key }, at) => ({ seq: seqs[at]!, cause: seq, key })), ownErasure };
+      return { seqs, ownErasure };
     } catch (thrown) {
       this.#seen.delete(name);
       throw thrown instanceof ErasedMeanwhile ? new Fault('unavailable', 'that table has just been erased') : thrown;

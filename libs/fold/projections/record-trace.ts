@@ -22,8 +22,12 @@ export interface TracedRecord {
   readonly seq: bigint;
   /** The seq of the event that caused it. */
   readonly cause: bigint;
+  /** The key if it has caught up on an event that all others had passed, or else ANY_KEY. */
   readonly key: string;
 }
+
+/** Lets other work of the process run, which no call of SQLite does. */
+export type YieldNow = () => Promise<void>;
 
 const FIELD = 'records';
 const ENDS = ['newest', 'timeline', 'erasure'] as const;
@@ -79,10 +83,14 @@ export class RecordTrace {
     if (changes.length > 0) await this.#views.apply(this.#stream, epoch, changes);
   }
 
-  /** Copies the trace of the shown epoch to the build. That also merges its small rows. */
-  async handOver(shownEpoch: number, buildEpoch: number): Promise<void> {
+  /** Copies what the build lacks of the shown epoch's trace. That also merges small rows. */
+  async handOver(shownEpoch: number, buildEpoch: number, yieldNow?: YieldNow): Promise<void> {
     const ends = await this.readEnds(shownEpoch);
-    for await (const records of this.readRecords(0n, ends)) await this.add(buildEpoch, {}, records);
+    const { newest: copied = 0n } = await this.readEnds(buildEpoch);
+    for await (const records of this.readRecords(copied, ends)) {
+      await this.add(buildEpoch, {}, records);
+      await yieldNow?.();
+    }
     await this.add(buildEpoch, ends);
   }
 

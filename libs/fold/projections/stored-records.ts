@@ -4,9 +4,9 @@ import { type Gap, type Layouts, type OpStore, findCause, readEnd, sumErasures }
 import type { StoredMark, Views } from '@tidemark/views';
 import { I64_MAX, withoutPartition } from '@tidemark/wire';
 import { EmitStarts } from './emit-starts.ts';
-import { type AppendedRecords, emittedStreamOf } from './emitted-tables.ts';
+import { emittedStreamOf } from './emitted-tables.ts';
 import { projectedKinds } from './projections.ts';
-import type { RecordTrace, TraceEnds } from './record-trace.ts';
+import type { RecordTrace, TraceEnds, TracedRecord, YieldNow } from './record-trace.ts';
 
 export interface EmitTimelines {
   /** The end of the last known jump, or 0 if there is none. */
@@ -23,6 +23,7 @@ export interface StoredRecordsOptions {
   readonly views: Views;
   readonly layouts: Pick<Layouts, 'of' | 'streamsOf'>;
   readonly timelines?: EmitTimelines | undefined;
+  readonly yieldNow?: YieldNow;
 }
 
 /** How far the clocks of ingest and workers may differ. Beyond it, more events are judged again. */
@@ -37,13 +38,14 @@ export async function traceRecords(
   stream: string,
   shown: StoredMark,
   kind: string,
-  { records, ownErasure }: AppendedRecords,
+  records: readonly TracedRecord[],
+  erasure: bigint,
 ): Promise<boolean> {
   // The append may have been the first in a timeline that this worker does not know yet.
   await options.timelines?.refresh();
   if ((await findLoss(options, stream, shown, kind)) !== null) return false;
   const newest = records.reduce((high, { seq }) => highest(high, seq), 0n);
-  await new EmitStarts(options.views, stream, kind).trace.add(shown.epoch, { newest, erasure: ownErasure }, records);
+  await new EmitStarts(options.views, stream, kind).trace.add(shown.epoch, { newest, erasure }, records);
   return true;
 }
 
@@ -71,6 +73,7 @@ export async function repairLosses(
       const records = page.filter(({ cause }) => !jumps.some(([from, to]) => from <= cause && cause <= to));
       await starts.noteLost(shown.epoch, records);
       firstCause = records.reduce((low, { cause }) => lowest(low, cause), firstCause);
+      await options.yieldNow?.();
     }
     traces.push(starts.trace);
   }
@@ -79,7 +82,7 @@ export async function repairLosses(
   for (const trace of traces) await trace.add(shown.epoch, { timeline });
 }
 
-/** Returns the seq of the emitted table after which a restore has lost records, until `repairLosses` has ended. */
+/** Says after which seq of the emitted table a restore has lost records, until `repairLosses` has ended. */
 export async function findLoss(
   { opStore, views, timelines }: StoredRecordsOptions,
   stream: string,

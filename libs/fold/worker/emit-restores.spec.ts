@@ -6,6 +6,11 @@ import { aTotal, replacing } from '../testing/totals.ts';
 
 const SEEDS = 60;
 
+interface Told {
+  readonly told: string;
+  readonly cause: number;
+}
+
 /** Each version has records for other entries, and its number ends them. */
 function toldBy(version: number, key: string, state: string): string | null {
   return [/\d$/, /[1x]$/, /[2x]$/][version % 3]!.test(state) ? `${key}${state}/${version}` : null;
@@ -22,7 +27,7 @@ function moduleOf(version: number): object {
 }
 
 /** Returns the records of that version for all these events. */
-function judge(version: number, entries: readonly string[]): { told: string; cause: number }[] {
+function judge(version: number, entries: readonly string[]): Told[] {
   const states = new Map<string, string>();
   return entries.flatMap(([key, add], at) => {
     const state = (states.get(key!) ?? '') + add;
@@ -32,18 +37,19 @@ function judge(version: number, entries: readonly string[]): { told: string; cau
   });
 }
 
-function recordsOf(rig: EmitRig): { told: string; cause: number }[] {
+function recordsOf(rig: EmitRig): Told[] {
   const ops = rig.opLog.streams.get(EMITTED)?.ops ?? [];
   return ops.map(({ op }) => ({ told: JSON.parse(op.value!).told, cause: JSON.parse(op.extra).cause.seq }));
 }
 
-test('PRJ-5: after any history, kept views judge each key again from its first lost record, despite faults', async () => {
+test('PRJ-5: after any history, kept views judge again from the first lost record, despite faults', async () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
     const random = new SeededRandom(seed);
     const upTo = (n: number): number => Math.floor(random.fraction() * n);
     const rig = new EmitRig();
     let version = 0;
     const entries: string[] = [];
+    let eventsOfFirstVersion = 0;
     rig.start('worker', moduleOf(version), 'v0');
     for (let step = 0; step < 14; step++) {
       const action = upTo(10);
@@ -54,6 +60,7 @@ test('PRJ-5: after any history, kept views judge each key again from its first l
         rig.start('worker', moduleOf(++version), `v${version}`);
       }
       entries.push('abc'[upTo(3)]! + '1122x!'[upTo(6)]!);
+      if (version === 0) eventsOfFirstVersion++;
       await rig.post(entries.at(-1)!);
       await rig.run();
     }
@@ -95,10 +102,13 @@ test('PRJ-5: after any history, kept views judge each key again from its first l
     workers[0]!.worker.sweepNow();
     await rig.run();
 
-    const isDue = ({ told, cause }: (typeof before)[number]): boolean =>
-      lost.some((record) => record.told[0] === told[0] && record.cause <= cause) || wasHeldBack(told[0]!, cause);
+    // A key that has failed catches up alone.
+    const isOfAll = ({ told, cause }: Told): boolean => told.endsWith('/0') || cause > eventsOfFirstVersion;
+    const isDue = ({ told, cause }: Told): boolean =>
+      wasHeldBack(told[0]!, cause) ||
+      lost.some((record) => record.cause <= cause && (isOfAll(record) || record.told[0] === told[0]));
     const due = judge(version, entries.slice(0, keptEvents)).filter(isDue);
-    const byKey = (records: typeof before) => Map.groupBy(records, ({ told }) => told[0]);
+    const byKey = (records: Told[]) => Map.groupBy(records, ({ told }) => told[0]);
     expect({ seed, records: byKey(recordsOf(rig)) }).toEqual({ seed, records: byKey([...kept, ...due]) });
   }
 }, 60_000);

@@ -350,13 +350,19 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
     expect(rig.told()).toBe('a1 a1xy+');
   });
 
-  test('other code that comes with the restore judges each key from its first lost record on', async () => {
-    const rig = await running('a1 ax bx a2 by ay');
-    await restore(rig, 6, 1, emitting('', LETTERS), 'b');
-    expect(rig.told()).toBe('a1 a1x2+ a1x2y+');
+  test('other code that comes with the restore judges the events from that of the first lost record on', async () => {
+    const rig = await running('a1 ax bx a2 by');
+    await restore(rig, 5, 1, emitting('', LETTERS), 'b');
+    expect(rig.told()).toBe('a1 a1x2+ bxy+');
   });
 
-  test.each([undefined, 'ay'])('as does code that came after the backup, with the later events %s', async (later) => {
+  test('also if it has other keys', async () => {
+    const rig = await running('a1 a2 b3');
+    await restore(rig, 3, 1, emitting('', { key: ({ data }: { data: Entry }) => data.account!.toUpperCase() }), 'b');
+    expect(rig.told()).toBe('a1 A12 B3');
+  });
+
+  test.each([undefined, 'ay'])('also code that came after the backup, with the later events %s', async (later) => {
     const rig = await running('a1 ax a2');
     await restart(rig, emitting('', LETTERS), 'b', later);
     rig.setFile(STREAM, { revision: 2, totals: [aTotal('other')] });
