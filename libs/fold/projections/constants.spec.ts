@@ -53,6 +53,7 @@ describe.each([
     ['that only enters a calculation', '', 'EMPTY.cents += data.cents; return EMPTY.cents * 2'],
     ['that is a variable', 'let count = 0', 'return { count: ++count }'],
     ['that is made later', 'let first', 'first ??= { lines: [] }; first.lines.push(data.sku); return first'],
+    ['that is spread within the state', '', `const cart = EMPTY; ${OWN}; return { carts: [{ ...cart }] }`],
     [
       'in a private field',
       'const carts = new (class { #first = { lines: [] }; start() { return this.#first } })()',
@@ -106,6 +107,18 @@ describe.each([
     const outcomes = outcomesOf(load(source, fold, mode));
     expect(outcomes).toEqual([FAILURE, FAILURE, FAILURE]);
     expect(outcomes[1]).not.toMatch(/ada|tea|250/);
+  });
+
+  test.each([
+    ['an object', 'const seen = state ?? NONE; seen[data.sku] = true; return { ...seen }', '{"0":true}'],
+    [
+      'a list within the state',
+      'if (!EMPTY.lines.includes(data.sku)) EMPTY.lines.push(data.sku); return { lines: [...EMPTY.lines] }',
+      '{"lines":[0]}',
+    ],
+  ])('from the second key on, if %s began empty and is spread', (_name, fold, first) => {
+    const events = Array.from({ length: 50 }, (_, sku) => ({ sku }));
+    expect(outcomesOf(load('', fold, mode), events)).toEqual([first, ...events.slice(1).map(() => FAILURE)]);
   });
 
   test('that other keys have returned before', () => {
@@ -228,4 +241,22 @@ test('a large table is not searched', () => {
   const rows = Array.from({ length: 5000 }, () => ({ cents: 1 }));
   const first = { rows };
   expect([...findObjects(() => first).values()]).toEqual(['first']);
+});
+
+test('a cache that has grown is no longer compared', () => {
+  const cache: Record<string, number> = {};
+  const projection = {
+    kind: 'k',
+    table: 't',
+    key: () => 'a',
+    fold: (_: unknown, { id }: { id: string }) => (cache[id] = 1),
+  };
+  const keys = jest.spyOn(Object, 'keys');
+  project(
+    [projection],
+    Array.from({ length: 1000 }, () => ({})),
+  );
+  const reads = keys.mock.calls.filter(([object]) => object === cache).length;
+  keys.mockRestore();
+  expect(reads).toBeLessThan(100);
 });
