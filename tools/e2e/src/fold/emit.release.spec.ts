@@ -76,8 +76,8 @@ test.each(STORES)('PRJ-5: on %s, records come once through a kill, an edit, a re
   await send(site, 'a');
   await startWorker(site);
   await expectTold(site, 'a2 a4 b2 a5');
-  expect(await site.tidemark('pull', EMITTED)).toContain('a5');
-  expect(await site.tidemark('documents', EMITTED, 'spent_emitted', '--wait')).toContain('a5');
+  expect(await site.tidemark('pull', EMITTED)).toMatch(/told\W+a5/);
+  expect(await site.tidemark('documents', EMITTED, 'spent_emitted', '--wait')).toMatch(/told\W+a5/);
   const posted = await site.fetch('ingest', '/v1/ingest?table=spent_emitted', { body: { event_id: 'own' } });
   expect(posted.status).toBe(404);
   await site.tidemark('log', 'verify', '--views');
@@ -97,7 +97,7 @@ test.each(STORES)('PRJ-5: on %s, records come once through a kill, an edit, a re
   }
 
   await send(site, 'd');
-  await untilPasses(async () => expect(await site.tidemark('pull', '0.renamed_emitted')).toContain('d1'));
+  await untilPasses(async () => expect(await site.tidemark('pull', '0.renamed_emitted')).toMatch(/told\W+d1/));
 });
 
 describe('PRJ-5: on DynamoDB, views that are kept through a restore, where the backup lacks a record', () => {
@@ -134,8 +134,12 @@ describe('PRJ-5: on DynamoDB, views that are kept through a restore, where the b
 
   async function expectStored(site: CallsSite, records: string): Promise<void> {
     await send(site, 'aa');
-    await untilPasses(async () => expect(await site.tidemark('pull', EMITTED)).toContain('a6'));
-    expect((await site.tidemark('pull', EMITTED)).match(/a\d(?=")/g)!.join(' ')).toBe(records);
+    const readTold = async (): Promise<string> => {
+      const { ops } = await site.get<{ ops: { value: string }[] }>('relay', `/streams/${EMITTED}/ops`);
+      return ops.map(({ value }) => JSON.parse(value).told).join(' ');
+    };
+    await untilPasses(async () => expect(await readTold()).toContain('a6'));
+    expect(await readTold()).toBe(records);
   }
 
   test.each([
@@ -211,7 +215,7 @@ test('PRJ-5: a table of that name has to go before the records come, and the adv
   await untilPasses(async () => expect((await site.run('status')).stdout).toContain(`run tidemark erase ${EMITTED}`));
   await site.tidemark('erase', EMITTED, '--yes');
   await expectTold(site, 'own a2 a4');
-  expect(await site.tidemark('pull', EMITTED)).toContain('a4');
+  expect(await site.tidemark('pull', EMITTED)).toMatch(/told\W+a4/);
 });
 
 test('PRJ-5: on Postgres, a worker that may only read the log says so, and emits after the grant', async () => {
