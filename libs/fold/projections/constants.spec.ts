@@ -260,3 +260,11 @@ test('a cache that has grown is no longer compared', () => {
   keys.mockRestore();
   expect(reads).toBeLessThan(100);
 });
+
+test('a cache is emptied once for a result, however many of its objects look like it', () => {
+  const cache: Record<string, number> = {};
+  let calls = 0;
+  const fold = () => (calls++, Array.from({ length: 100 }, () => ({ tea: (cache['tea'] ??= 250) })));
+  project([{ kind: 'k', table: 't', key: () => 'a', fold }], [{}]);
+  expect(calls).toBe(3);
+});

@@ -42,7 +42,7 @@ interface Walk {
   readonly isStrict: boolean;
   /** The templates that have changed. */
   readonly suspects: readonly Constant[];
-  readonly spread: Constant[];
+  readonly spread: Set<Constant>;
   /** The objects without a copy that were not frozen before. */
   readonly frozen: object[];
   /** The name of a changed object in the result. */
@@ -82,7 +82,7 @@ const isTemplate = ({ names }: Constant): boolean =>
 export function checkResult(code: object, result: unknown, again?: FoldAgain): void {
   const { isStrict = false, templates } = guards.get(code) ?? {};
   const suspects = [...(templates ?? [])].filter(isChanged);
-  const walk: Walk = { isStrict, suspects, spread: [], frozen: [], changed: undefined };
+  const walk: Walk = { isStrict, suspects, spread: new Set(), frozen: [], changed: undefined };
   if (isObject(result)) freeze(result as Members, walk);
   try {
     if (again?.isRepeated) checkRepeats(again);
@@ -90,7 +90,7 @@ export function checkResult(code: object, result: unknown, again?: FoldAgain): v
     for (const object of walk.frozen) damaged.add(object);
     throw thrown;
   }
-  const spread = walk.spread.find((template) => !isCache(template, again));
+  const spread = [...walk.spread].find((template) => !isCache(template, again));
   const name = (walk.changed ?? spread?.name)?.slice(-100);
   if (spread !== undefined) damaged.add(spread.object);
   if (name !== undefined) throw new BadResult(`the result has what a call has written into ${name}: ${SHARED_FIX}`);
@@ -106,7 +106,7 @@ function freeze(object: Members, walk: Walk): void {
     if (isChanged(constant)) walk.changed = constant.name;
   } else if (Object.isExtensible(object)) walk.frozen.push(object);
   else if (damaged.has(object)) walk.changed = 'an object of its module';
-  for (const suspect of walk.suspects) if (isSpreadOf(object, suspect)) walk.spread.push(suspect);
+  for (const suspect of walk.suspects) if (isSpreadOf(object, suspect)) walk.spread.add(suspect);
   for (const member of Array.isArray(object) ? object : Object.values(object))
     if (isObject(member)) freeze(member as Members, walk);
   if (constant === undefined || walk.isStrict) Object.freeze(object);
