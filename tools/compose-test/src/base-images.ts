@@ -22,8 +22,6 @@ interface Target {
 const TARGETS: Readonly<Record<string, Target>> = {
   'node:26.15.1-bookworm': { target: 'node' },
   'node:26.15.1-bookworm-slim': { target: 'node' },
-  'node:24.24.0-bookworm': { target: 'released-node' },
-  'node:24.24.0-bookworm-slim': { target: 'released-node' },
   'nats:2.15.1-alpine': { target: 'nats' },
   'amazon/dynamodb-local:3.3.1': { target: 'dynamodb', script: 'dynamodb.sh' },
   'postgres:16.16': { target: 'postgres', script: 'postgres.sh' },

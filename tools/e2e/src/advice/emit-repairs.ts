@@ -1,9 +1,8 @@
 // Repairs that concern projections. Here the webhook gets what a projection emits, which is one record for each call.
 import { rmSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
-import { LAST_RELEASE } from '@tidemark/tools-services';
 import { untilPasses } from '../testing/deployment.ts';
-import { buildRelease, current } from '../testing/release.ts';
+import { current } from '../testing/release.ts';
 import type { DeliveringSite } from './delivering-site.ts';
 import type { DeliveryRepair } from './delivery-repairs.ts';
 
@@ -34,28 +33,6 @@ export const EMIT_REPAIRS: readonly DeliveryRepair[] = [
       await untilSpent(site, ['held-0', 'held-1']);
     },
     erased: ['erased-0'],
-  },
-  {
-    title: 'an erasure by a relay that knows no emitted records',
-    message: /still have erased events: if that lasts, run tidemark erase 0.calls --documents-only/,
-    prepare: (site) => emitToWebhook(site, SPENT),
-    async damage(site) {
-      await sendToErase(site);
-      const released = await buildRelease(LAST_RELEASE);
-      await site.stop(['fold-worker']);
-      await site.switchTo(released, ['relay']);
-      expect((await eraseCalls(site)).status).toBe(200);
-      await site.switchTo(current, ['relay', 'fold-worker']);
-      await site.sendCalls('held', 2);
-      return site.untilDoctorSays('still have erased events');
-    },
-    async follow(site) {
-      await site.tidemark('erase', '0.calls', '--documents-only');
-      await site.untilDoctorSays(`has not reached that table yet: if that lasts, run tidemark erase ${EMITTED}`);
-      await site.tidemark('erase', EMITTED, '--yes');
-      await expectOnlyLaterCalls(site, ['held-0', 'held-1']);
-    },
-    erased: ['erased-0', 'erased-1'],
   },
   {
     title: 'an erasure that failed before the emitted records',

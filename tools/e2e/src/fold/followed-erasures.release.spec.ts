@@ -1,5 +1,5 @@
 /** Erasures through the relay alone, as an application makes them, on the built services. */
-import { LAST_RELEASE, roleKey } from '@tidemark/tools-services';
+import { SIXTEENTH_RELEASE, roleKey } from '@tidemark/tools-services';
 import { CallsSite, calls } from '../partitions/job.ts';
 import { untilPasses } from '../testing/deployment.ts';
 import { buildRelease, current } from '../testing/release.ts';
@@ -10,7 +10,7 @@ jest.setTimeout(300_000);
 let servers: Servers;
 let released: string;
 beforeAll(async () => {
-  [servers, released] = await Promise.all([startServers(), buildRelease(LAST_RELEASE), buildServices()]);
+  [servers, released] = await Promise.all([startServers(), buildRelease(SIXTEENTH_RELEASE), buildServices()]);
 });
 afterAll(() => servers.stop());
 
@@ -23,7 +23,7 @@ async function idsAt(fold: string, table: string, kind = table): Promise<string[
 }
 
 test.each(['sqlite', 'postgres', 'dynamodb'] as const)(
-  'ERA-1: on %s every fold follows a new erasure, and doctor names one of the previous release',
+  'ERA-1: on %s every fold follows a new erasure, and doctor names one of 0.13.0',
   async (store) => {
     await using site = await CallsSite.on(store, servers, released);
     const send = (table: string, body: object[]) => site.post('ingest', `/v1/ingest?table=${table}`, { body });
@@ -39,7 +39,9 @@ test.each(['sqlite', 'postgres', 'dynamodb'] as const)(
     await untilPasses(async () => expect(await idsAt(site.urls.fold, 'old')).toHaveLength(6));
     await erase('old');
 
-    await site.switchTo(current);
+    await site.stop();
+    site.build = current;
+    await site.start();
     const second = await site.addReplica('fold-worker', {
       FOLD_NAME: 'second',
       FOLD_VIEWS: 'sqlite',

@@ -1,5 +1,5 @@
 /** Rolling updates of the module in FOLD_REDUCERS, on the built services. */
-import { LAST_RELEASE, roleKey } from '@tidemark/tools-services';
+import { SIXTEENTH_RELEASE, roleKey } from '@tidemark/tools-services';
 import type { Store } from '../model/model.ts';
 import { CallsSite, calls } from '../partitions/job.ts';
 import { untilPasses, untilReady } from '../testing/deployment.ts';
@@ -185,10 +185,10 @@ test.each(['sqlite', 'dynamodb'] as const)(
   },
 );
 
-describe('PRJ-4, OPS-5: beside the last release, whose digest of a module omits packages', () => {
-  async function onLastRelease(rollout: RolloutSite, isCut: boolean): Promise<Replica> {
+describe('PRJ-4, OPS-5: after 0.13.0, whose digest of a module omits packages', () => {
+  async function foldWithRelease(rollout: RolloutSite, isCut: boolean): Promise<Replica> {
     const { site } = rollout;
-    site.build = await buildRelease(LAST_RELEASE);
+    site.build = await buildRelease(SIXTEENTH_RELEASE);
     const old = await rollout.deploy(1);
     site.build = current;
     await rollout.send(30);
@@ -211,14 +211,13 @@ describe('PRJ-4, OPS-5: beside the last release, whose digest of a module omits 
     await using rollout = await RolloutSite.on('postgres');
     const { site } = rollout;
     site.set({ FOLD_SWEEP_SECS: '10' });
-    const old = await onLastRelease(rollout, isCut);
+    const old = await foldWithRelease(rollout, isCut);
     if (isSameCode) site.set({ FOLD_SAME_CODE: (await site.tidemark('fold', 'same-code')).trim().split('=')[1] });
     const { stdout: findings } = await site.run('doctor');
     expect(findings.match(/with this FOLD_REDUCERS \w+/g)).toEqual(epoch === 1 ? null : [like('rebuilds')]);
-    const next = await rollout.underLoad(old, rollout.deploy(1));
+    await old.process.stop();
+    const next = await rollout.deploy(1);
     await rollout.send(1);
-    await rollout.read(next);
-    await rollout.underLoad(next, old.process.stop());
     await rollout.untilRate(next, 1);
     expect(await site.get('fold-worker', '/v1/streams/0.calls/watermark')).toMatchObject({ epoch, build: null });
     rollout.useRate(2);

@@ -218,8 +218,7 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
       rules.erase(model, stream);
       if (!forgetsFold) return;
       await send(site, stream, rules.addEntries(model, stream, 2));
-      if (model.isUpgraded) await untilPasses(() => checkDocuments(model, site, stream));
-      else await site.tidemark('erase', '--stream', stream, '--documents-only');
+      await untilPasses(() => checkDocuments(model, site, stream));
     },
   },
   'back up': {

@@ -126,7 +126,7 @@ export const BILLING_ACTIONS: Readonly<Record<string, Action>> = {
   'omit the id': reportedOnce('a record without an id', (record, site) =>
     site.post('ingest', '/v1/in/0/meter', { body: buildFreeRecord(record) }),
   ),
-  'import an overlapping file': { isPossible: ({ isUpgraded }) => isUpgraded, run: importOverlapping },
+  'import an overlapping file': { run: importOverlapping },
   'retry with a later time': { weight: 2, isConcurrent: true, run: retryLater },
   'stop the sender': { weight: 2, isPossible: canNoticeSilence, run: stopSender },
   'change the filter': {

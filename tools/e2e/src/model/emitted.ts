@@ -29,31 +29,29 @@ interface Checked {
 export class Emitted {
   #checked: Checked = { records: [], judged: new Set(), unsure: new Set(), erasures: 0, voids: 0 };
   #backup = this.#checked;
-  /** The versions that have run since the last check, and the running one last. Null is one without `emit`. */
-  #versions: (number | null)[] = [];
-  #versionsSinceBackup: (number | null)[] = [];
-  #versionsOfBackup: (number | null)[] = [];
+  /** The versions that have run since the last check, and the running one last. */
+  #versions: number[] = [];
+  #versionsSinceBackup: number[] = [];
   /** Whether the voids have changed since the backup, or the sales were erased. */
   #hasOtherSales = false;
 
-  deploy(version: number | null): void {
+  deploy(version: number): void {
     this.#versions.push(version);
     this.#versionsSinceBackup.push(version);
   }
 
   backUp(): void {
-    [this.#backup, this.#versionsOfBackup] = [this.#checked, [...this.#versions]];
+    this.#backup = this.#checked;
     [this.#versionsSinceBackup, this.#hasOtherSales] = [[...this.#versions], false];
   }
 
   /** Newer views may have judged a saved sale without a record, by other code or voids. It then gets none. */
   restore(saved: readonly Entry[]): void {
     const isDue = (amount: number): boolean =>
-      !this.#hasOtherSales &&
-      this.#versionsSinceBackup.every((version) => version !== null && hasRecord(amount, version));
+      !this.#hasOtherSales && this.#versionsSinceBackup.every((version) => hasRecord(amount, version));
     const unsure = new Set([...this.#backup.unsure, ...saved.flatMap(({ amount }) => (isDue(amount) ? [] : amount))]);
     this.#checked = { ...this.#backup, unsure };
-    this.#versions = [...this.#versionsOfBackup.filter((version) => version === null), this.#versions.at(-1) ?? null];
+    this.#versions = this.#versions.slice(-1);
   }
 
   /** Call it when the states are complete. `failed` is the sale at which a key has failed. */
@@ -72,14 +70,14 @@ export class Emitted {
     const counted = countedSales(model);
     for (const sale of open) {
       const { amount } = sale;
-      const isInAll = this.#versions.every((version) => version !== null && hasRecord(amount, version));
+      const isInAll = this.#versions.every((version) => hasRecord(amount, version));
       const isDue = isInAll && emits(sale) && counted.includes(sale) && !held.includes(sale) && !unsure.has(amount);
       assert.ok(!isDue || records.some((record) => record.amount === amount), `the sale ${amount} has no record`);
     }
 
     const voids = shownOf(model).voids.length;
     this.#hasOtherSales ||= voids !== this.#checked.voids || erasures !== this.#checked.erasures;
-    const hadOneFailure = this.#versions.length === 1 && this.#versions[0] !== null && voids === this.#checked.voids;
+    const hadOneFailure = this.#versions.length === 1 && voids === this.#checked.voids;
     const amountsOf = (entries: readonly Entry[]): number[] => entries.map(({ amount }) => amount);
     const passed = amountsOf(sales.filter((sale) => !held.includes(sale)));
     const doubted = amountsOf(held).filter((amount) => !hadOneFailure || unsure.has(amount));

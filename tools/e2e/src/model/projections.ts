@@ -13,13 +13,11 @@ import { type Entry, type Model, STREAMS, countedSales, entriesOf, fileOf, has, 
 interface Module {
   /** Each state begins with it. */
   readonly version: number;
-  /** Only the previous release needs one. */
-  readonly revision?: number;
   /** The fold of the sales throws at this amount. */
   readonly failsAt: number | null;
 }
 
-const FIRST_MODULE: Module = { version: 1, revision: 1, failsAt: null };
+const FIRST_MODULE: Module = { version: 1, failsAt: null };
 const modules = new WeakMap<Model, Module>();
 const moduleOf = (model: Model): Module => modules.get(model) ?? FIRST_MODULE;
 
@@ -29,24 +27,23 @@ const emittedOf = (model: Model): Emitted => emitted.get(model) ?? emitted.set(m
 /** A sale with a multiple of this amount deletes its customer's state. */
 const CLOSING = 7;
 
-const sourceOf = ({ version, revision, failsAt }: Module, emits: boolean): string => `export default { projections: [
-  { kind: "history", table: "sales", revision: ${revision}, key: ({ data }) => data.customer,
+const sourceOf = ({ version, failsAt }: Module): string => `export default { projections: [
+  { kind: "history", table: "sales", key: ({ data }) => data.customer,
     fold(state, { data }) {
       if (data.amount === ${failsAt}) throw new Error("refused");
       return data.amount % ${CLOSING} === 0 ? null : [...(state ?? ["v${version}"]), data.amount];
     },
-    ${emits ? `emit: ${emitOf(version)}` : ''} },
-  { kind: "changed", from: "history", revision: 1, key: ({ data }) => (data.after?.length ?? 0) % 2,
+    emit: ${emitOf(version)} },
+  { kind: "changed", from: "history", key: ({ data }) => (data.after?.length ?? 0) % 2,
     fold: (state, { data }) => [...(state ?? []), data.key] },
-  { kind: "memo", domain: "notes", revision: 1, key: () => "all",
+  { kind: "memo", domain: "notes", key: () => "all",
     fold: (state, { data }) => [...(state ?? []), data.amount] },
 ] };`;
 
-/** The previous release has no `emit`, so the first edit after the upgrade adds it. */
 export function writeModule(model: Model, site: Deployment): void {
-  site.set({ FOLD_REDUCERS: site.write('module.mjs', sourceOf(moduleOf(model), model.isUpgraded)) });
+  site.set({ FOLD_REDUCERS: site.write('module.mjs', sourceOf(moduleOf(model))) });
   site.ownEnv['fold-worker'] = { AWS_ACCESS_KEY_ID: roleKey(['FoldWorker', 'FoldWorkerEmit']) };
-  emittedOf(model).deploy(model.isUpgraded ? moduleOf(model).version : null);
+  emittedOf(model).deploy(moduleOf(model).version);
 }
 
 /** Without this, new states cannot be computed. */
@@ -89,7 +86,6 @@ export const PROJECTION_ACTIONS: Readonly<Record<string, Action>> = {
 /** Returns an edit of the module, or the first one again, as in a rollback. */
 function nextModule(model: Model, failsAt: number | null): Module {
   const version = moduleOf(model).version + 1;
-  if (!model.isUpgraded) return { version, revision: version, failsAt };
   return failsAt === null && version > 2 ? FIRST_MODULE : { version, failsAt };
 }
 

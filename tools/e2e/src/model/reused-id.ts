@@ -11,8 +11,7 @@ export function addPayments(_: Model, site: Deployment): void {
 }
 
 /** The second event is reported and kept, an equal retry is neither, and the relay's erasure takes the reject along. */
-export async function checkReusedId(model: Model, site: Deployment): Promise<void> {
-  if (!model.isUpgraded) return;
+export async function checkReusedId(_: Model, site: Deployment): Promise<void> {
   const [first, second] = [100, 900].map((cents) => ({ event_id: 'paid', cents }));
   await site.post('ingest', ROUTE, { body: first });
   same(await site.post('ingest', ROUTE, { body: first }), { duplicate: true }, 'the response to an equal retry');

@@ -1,11 +1,9 @@
 /** A table with a partition key, on the built services and each store. */
 import { readdirSync, rmSync } from 'node:fs';
-import { LAST_RELEASE, roleKey } from '@tidemark/tools-services';
-import { partitionNames } from '@tidemark/wire';
+import { roleKey } from '@tidemark/tools-services';
 import { STORES, type Store } from '../model/model.ts';
 import { untilPasses } from '../testing/deployment.ts';
 import { SECRET } from '../testing/receiver.ts';
-import { buildRelease, current } from '../testing/release.ts';
 import { type Servers, startServers } from '../testing/servers.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { createStore } from '../testing/stores.ts';
@@ -143,29 +141,6 @@ test('PAR-10: states and records go on after a cut', async () => {
   await site.send(calls(0, 40));
   await expectStates(site, 40);
   await expectEmitted(site, 40);
-});
-
-test('PAR-10: the last release serves no state, and a new worker makes up for it', async () => {
-  await using site = await keyedSite('sqlite');
-  // That release knows no `emit`.
-  const spent = `{ kind: 'trail', table: 'calls', revision: 1, key: ({ data }) => [data.customer, ...(data.also ?? [])],
-    fold: (state, { data }) => [...(state ?? []), data.seconds] }`;
-  site.set({ FOLD_REDUCERS: site.write('module.mjs', `export default { projections: [${spent}] };`) });
-  await start(site);
-  await site.send(calls(0, 20));
-  await untilPasses(async () => expect(await readBodies(site, 'trail')).toEqual(secondsByCustomer(calls(0, 20))));
-  await site.switchTo(await buildRelease(LAST_RELEASE), ['relay', 'fold-worker']);
-  await site.send([...calls(20, 40), { event_id: 'shared', customer: 'c0', also: ['c1'], seconds: 0 }]);
-  await site.get('relay', '/v1/intake?wait=55');
-  await site.get('fold-worker', '/v1/streams/0.calls/watermark?min_seq=head&wait=55');
-  for (const stream of ['0.calls', ...partitionNames('0.calls', PARTITIONS)])
-    for (const route of ['documents/trail', 'documents/trail/c1', 'parts/trail/c1', 'changes/trail']) {
-      const { status } = await site.fetch('fold-worker', `/v1/streams/${stream}/${route}`);
-      expect({ stream, route, status }).toEqual({ stream, route, status: 409 });
-    }
-  await site.switchTo(current, ['fold-worker']);
-  const response = await site.fetch('fold-worker', `${STATES}/c1?min_seq=head&wait=55`);
-  expect([response.status, await response.text()]).toEqual([409, like('shared')]);
 });
 
 describe('with servers', () => {

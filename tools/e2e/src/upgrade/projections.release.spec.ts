@@ -1,6 +1,5 @@
 /** A site with projections is upgraded and rolled back under load, by the changelog and docs/operating/upgrading.md. */
-import { rmSync } from 'node:fs';
-import { LAST_RELEASE, startFaultProxy } from '@tidemark/tools-services';
+import { LAST_RELEASE, roleKey, startFaultProxy } from '@tidemark/tools-services';
 import type { Store } from '../model/model.ts';
 import { CallsSite, calls } from '../partitions/job.ts';
 import { untilPasses, untilReady } from '../testing/deployment.ts';
@@ -10,17 +9,15 @@ import { buildRelease, current } from '../testing/release.ts';
 import { type Servers, startServers } from '../testing/servers.ts';
 import { buildServices } from '../testing/service-process.ts';
 
-/** Retention deletes the first ops of `cut`. */
-const TABLES = ['whole', 'cut'];
+/** Retention deletes the first ops of `cut`, and `keyed` has a partition key. */
+const TABLES = ['whole', 'cut', 'keyed'];
+const KEYED = { partitions: 2, partition_key: 'customer' };
 const PRICE = 7;
 const PRICES = { own: `const price = ${PRICE};`, package: "import price from 'pricing';" };
-const EMIT = 'emit: ({ data }) => ({ customer: data.key }),';
 
 interface Plan {
   readonly store: Store;
   readonly price: keyof typeof PRICES;
-  /** Whether `emit` and a partition key are used between the upgrade and the rollback. */
-  readonly usesNewFeatures: boolean;
 }
 
 let servers: Servers;
@@ -34,29 +31,18 @@ afterAll(() => servers.stop());
 
 // The cases run side by side, because retention waits a minute before its first deletion.
 test.concurrent.each<Plan>([
-  { store: 'sqlite', price: 'own', usesNewFeatures: true },
-  { store: 'postgres', price: 'package', usesNewFeatures: true },
-  { store: 'dynamodb', price: 'package', usesNewFeatures: false },
+  { store: 'sqlite', price: 'own' },
+  { store: 'postgres', price: 'package' },
+  { store: 'dynamodb', price: 'package' },
 ])('PRJ-4, OPS-5: on $store, every state is right after each step of an upgrade and its rollback', async (plan) => {
   await using site = await CallsSite.on(plan.store, servers, released);
   const drill = new Drill(site, plan);
   await drill.begin();
   await drill.underLoad(async () => {
     await drill.switchTo(current);
-    if (plan.usesNewFeatures) {
-      await drill.deployModule(EMIT);
-      site.saveTable('keyed', { partitions: 2, partition_key: 'customer' });
-      await untilPasses(() => site.post('ingest', '/v1/ingest?table=keyed', { body: calls(0, 6) }));
-      await untilPasses(async () => expect(await site.tidemark('pull', '0.cut_bill_emitted')).toContain('customer'));
-
-      rmSync(site.path('tables/0/tables/keyed.json'));
-      await drill.deployModule('revision: 0, // for the rollback');
-    }
     await drill.switchTo(released);
   });
   await drill.expectEachEventOnce();
-  if (plan.usesNewFeatures)
-    expect((await site.tidemark('pull', '0.keyed', '--json')).match(/"op_id"/g)).toHaveLength(6);
 });
 
 class Drill {
@@ -75,11 +61,13 @@ class Drill {
     const site = this.#site;
     site.write('node_modules/pricing/package.json', { name: 'pricing', version: '1.0.0' });
     site.write('node_modules/pricing/index.js', `module.exports = ${PRICE};`);
-    this.#writeModule('revision: 0,');
-    for (const table of TABLES) site.saveTable(table, { ordered: true, revision: 1, totals: { usage: { by: [] } } });
+    this.#writeModule();
+    const file = { ordered: true, revision: 1, totals: { usage: { by: [] } } };
+    for (const table of TABLES) site.saveTable(table, table === 'keyed' ? { ...file, ...KEYED } : file);
     const rules = [{ streams: ['0.cut'], age: '1s', then: 'delete' }];
     site.set({ RELAY_RETENTION_FILE: site.write('retention.json', { rules }), RELAY_RETENTION_SECS: '1' });
     site.set({ FOLD_SWEEP_SECS: '10' });
+    site.ownEnv['fold-worker'] = { AWS_ACCESS_KEY_ID: roleKey(['FoldWorker', 'FoldWorkerEmit']) };
     await this.#replace(SERVICES);
     await this.#send(30);
     await untilPasses(async () =>
@@ -99,16 +87,8 @@ class Drill {
   /** The steps are the same in both directions. They use the command of the build that is to run. */
   async switchTo(build: string): Promise<void> {
     this.#site.build = build;
-    if (this.#plan.price === 'package') await this.#setSameCode();
     await this.#runDoctor();
     await this.#replace(SERVICES);
-  }
-
-  /** The edit changes no state, so `same-code` lets the table with deleted ops go on. */
-  async deployModule(members: string): Promise<void> {
-    this.#writeModule(members);
-    await this.#setSameCode();
-    await this.#replace(['fold-worker']);
   }
 
   async expectEachEventOnce(): Promise<void> {
@@ -116,24 +96,26 @@ class Drill {
     await this.#expectStates(this.#running.get('fold-worker')!);
     const ids = (await site.tidemark('pull', '0.whole', '--json')).match(/(?<="target_id":")[^"]+/g);
     expect(ids).toEqual(calls(0, this.#sent).map(({ event_id }) => event_id));
-    for (const table of TABLES)
-      expect(JSON.parse(await site.tidemark('query', table, 'usage', '--strict', '--json'))).toEqual({
-        count: this.#sent,
-      });
+    for (const table of TABLES) {
+      const usage = await site.tidemark('query', table, 'usage', '--strict', '--json');
+      expect(JSON.parse(usage)).toEqual({ count: this.#sent });
+      const records = (await site.tidemark('pull', `0.${table}_bill_emitted`)).match(/"nth":"c\d+"/g)!;
+      expect([table, records.length, new Set(records).size]).toEqual([table, this.#sent, this.#sent]);
+      const { epoch } = await site.get(
+        'fold-worker',
+        `/v1/streams/0.${table === 'keyed' ? 'keyed~0of2' : table}/watermark`,
+      );
+      expect([table, epoch]).toEqual([table, 1]);
+    }
   }
 
   /** A state lists the cost of each call, so it shows one that is lost, doubled or out of order. */
-  #writeModule(members: string): void {
+  #writeModule(): void {
     const source = `${PRICES[this.#plan.price]}
-      const bill = (table) => ({ kind: table + '_bill', table, ${members}
+      const bill = (table) => ({ kind: table + '_bill', table, emit: ({ data }) => ({ nth: data.key + data.after.length }),
         key: ({ data }) => data.customer, fold: (costs, { data }) => [...(costs ?? []), data.seconds * price] });
       export default { projections: ${JSON.stringify(TABLES)}.map(bill) };`;
     this.#site.set({ FOLD_REDUCERS: this.#site.write('module.mjs', source) });
-  }
-
-  async #setSameCode(): Promise<void> {
-    const output = await this.#site.tidemark('fold', 'same-code');
-    this.#site.set({ FOLD_SAME_CODE: /FOLD_SAME_CODE=(\S+)/.exec(output)![1] });
   }
 
   /** An operator needs no rights on DynamoDB for it. A proxy of its own keeps those denials from failing the suite. */
