@@ -27,9 +27,9 @@ export class KeyedRig extends EmitRig {
   }
 
   /** Stores the event as ingest and relay would. */
-  async postEntry(entry: Required<Entry>): Promise<void> {
-    const id = JSON.stringify([entry.account, `e${++this.#sent}`]);
-    const stream = homeOf(STREAM, entry.account, PARTITIONS);
+  async postEntry(entry: Entry, key: string = entry.account!): Promise<void> {
+    const id = JSON.stringify([key, `e${++this.#sent}`]);
+    const stream = homeOf(STREAM, key, PARTITIONS);
     const wallClock = new Date(this.time.now()).toISOString();
     await this.append(stream, anEvent(id, this.#sent, { value: JSON.stringify(entry), wallClock }));
     await this.announce(stream);
