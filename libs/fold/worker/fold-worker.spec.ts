@@ -190,6 +190,22 @@ describe('a fold worker', () => {
     expect(Math.max(...awayMs)).toBeLessThan(10_000);
   });
 
+  it('a stream that keeps up has a lag of one op before its turn, also if that turn fails', async () => {
+    const views = new FailingViews();
+    views.failing = null;
+    const rig = new Rig();
+    await rig.append(A, ...events(30));
+    await rig.announce(A);
+    const worker = rig.worker({ views });
+    await settle(worker);
+    await rig.append(A, ...events(1, 31));
+    await worker.look(A);
+    expect(worker.status()).toMatchObject({ pending: 1, lagOps: 1n });
+    views.failing = A;
+    await worker.tick();
+    expect(worker.status()).toMatchObject({ pending: 1, lagOps: 1n, stuck: [{ stream: A }] });
+  });
+
   it('a long stream gives way to the others after a few pages', async () => {
     const rig = new Rig();
     await rig.append(A, ...events(30));
