@@ -113,8 +113,9 @@ const OF_REQUEST = {
     `${hasPartitions(streams)}; each has its own seqs: use min_seq=head, or min_op`,
   'parts-of-table': (streams: readonly string[]) =>
     `${hasPartitions(streams)}; read the whole document, or its parts in a partition`,
-  'changes-of-table': (streams: readonly string[]) =>
-    `${hasPartitions(streams)}; their changes have no common order: poll the documents, or follow a partition`,
+  'changes-of-table': (streams: readonly string[], isProjected: boolean) =>
+    `${hasPartitions(streams)}; their changes have no common order: poll the documents` +
+    (isProjected ? '' : ', or follow a partition'),
   'record-spread': (streams: readonly string[]) =>
     `${hasPartitions(streams)}; a record is in several of them, as happens if the table file has "entity": ` +
     SPLIT_FOR_GOOD,
