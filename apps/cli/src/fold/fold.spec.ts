@@ -6,9 +6,17 @@ async function run(args: string[], response: object) {
   return printedBy(['fold', ...args, '--fold', server.url]).finally(() => server.close());
 }
 
-test('fold remove succeeds for a kind that a rebuild has dropped, and says that no stream has it', async () => {
-  const { code, stdout } = await run(['remove', 'visits'], { removed: 0, kept: 0, next: null });
-  expect([code, stdout]).toEqual([0, expect.stringContaining('no stream has its states')]);
+test('fold remove succeeds for a kind that no stream has, and does not count it as removed', async () => {
+  const none = { removed: 0, kept: 0, next: null };
+  const { code, stdout } = await run(['remove', 'vists'], none);
+  expect([code, stdout]).toEqual([0, expect.stringMatching(/^vists: nothing was removed, .*\n0 removed\n$/)]);
+  const { stdout: line } = await run(['remove', 'vists', '--json'], none);
+  expect(JSON.parse(line)).toEqual({ of: 'vists', removed: false, streams: 0 });
+});
+
+test('fold remove counts a kind that it has removed', async () => {
+  const { stdout } = await run(['remove', 'visits'], { removed: 2, kept: 0, next: null });
+  expect(stdout).toBe('visits: removed from 2 streams\n1 removed\n');
 });
 
 test.each([
