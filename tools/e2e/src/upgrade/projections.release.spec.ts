@@ -1,5 +1,6 @@
 /** A site with projections is upgraded and rolled back under load, by the changelog and docs/operating/upgrading.md. */
 import { LAST_RELEASE, roleKey, startFaultProxy } from '@tidemark/tools-services';
+import { partitionNames } from '@tidemark/wire';
 import type { Store } from '../model/model.ts';
 import { CallsSite, calls } from '../partitions/job.ts';
 import { untilPasses, untilReady } from '../testing/deployment.ts';
@@ -14,6 +15,8 @@ const TABLES = ['whole', 'cut', 'keyed'];
 const KEYED = { partitions: 2, partition_key: 'customer' };
 const PRICE = 7;
 const PRICES = { own: `const price = ${PRICE};`, package: "import price from 'pricing';" };
+
+const streamsOf = (table: string) => (table === 'keyed' ? partitionNames('0.keyed', KEYED.partitions) : [`0.${table}`]);
 
 interface Plan {
   readonly store: Store;
@@ -101,11 +104,8 @@ class Drill {
       expect(JSON.parse(usage)).toEqual({ count: this.#sent });
       const records = (await site.tidemark('pull', `0.${table}_bill_emitted`)).match(/"nth":"c\d+"/g)!;
       expect([table, records.length, new Set(records).size]).toEqual([table, this.#sent, this.#sent]);
-      const { epoch } = await site.get(
-        'fold-worker',
-        `/v1/streams/0.${table === 'keyed' ? 'keyed~0of2' : table}/watermark`,
-      );
-      expect([table, epoch]).toEqual([table, 1]);
+      for (const stream of streamsOf(table))
+        expect(await site.get('fold-worker', `/v1/streams/${stream}/watermark`)).toMatchObject({ epoch: 1 });
     }
   }
 
@@ -167,8 +167,9 @@ class Drill {
   async #untilStored(sent = this.#sent): Promise<void> {
     for (const table of TABLES)
       await untilPasses(async () => {
-        const { head } = await this.#site.get<{ head: number }>('relay', `/v1/streams/0.${table}/head`);
-        expect(head).toBeGreaterThanOrEqual(sent);
+        const routes = streamsOf(table).map((stream) => `/v1/streams/${stream}/head`);
+        const ends = await Promise.all(routes.map((route) => this.#site.get<{ head: number }>('relay', route)));
+        expect(ends.reduce((sum, { head }) => sum + head, 0)).toBeGreaterThanOrEqual(sent);
       });
   }
 
