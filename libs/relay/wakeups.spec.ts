@@ -24,6 +24,15 @@ async function listening(relay: Relay): Promise<Relay> {
   return relay;
 }
 
+test("passes on that a fold-worker's reader waits for an op, if the store tells that", async () => {
+  const { wakeups } = await listening(world.relay({ store: new MemoryOpStore(world.log) }));
+  const awaited: string[] = [];
+  wakeups.listenForAwaited((stream) => awaited.push(stream));
+  new MemoryOpStore(world.log).notifyAwaited('s');
+  await settle();
+  expect(awaited).toEqual(['s']);
+});
+
 describe('an append wakes who waits', () => {
   test('RLY-14: an append of this relay at any moment of the change from reading to waiting is delivered at once', async () => {
     for (let turn = 0; turn < 60; turn++) {

@@ -29,7 +29,7 @@ async function emitLogOf(settings: ReturnType<typeof newSettings>): Promise<Emit
   const { context } = new TestProcess('fold-worker', time);
   const config = readerConfig(settings, {});
   const reader = await openOpLog(config, context, () => ({ round() {}, hole() {}, collision() {} }));
-  const emitLog = new EmitLog({ settings, context, config, reader, archive: null });
+  const emitLog = new EmitLog({ settings, context, config, reader, archive: null, onAppend() {} });
   closers.push(
     () => reader.opStore.close(),
     () => emitLog.close(),
