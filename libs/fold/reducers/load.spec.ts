@@ -155,12 +155,14 @@ function answerOf(reduced: unknown) {
 
 const folding = (cell: object) => answerOf({ kind: 'folded', changes: [OTHER, { ...CELL, ...cell }] });
 
+const NO_WRITE = { value: undefined, rule: undefined, version: undefined };
+
 describe('the result of a reducer in code', () => {
   it.each([
     ['a register', {}],
     ['a member', { shape: 'set', member: 'tag' }],
     ['a count', { shape: 'counter', member: '-1', value: '-9223372036854775808' }],
-    ['a remove', { effect: 'remove', shape: 'list', member: 'tag', seq: 3n, value: undefined, version: undefined }],
+    ['a remove', { effect: 'remove', shape: 'list', member: 'tag', seq: 3n, ...NO_WRITE }],
     ['the longest name', { id: 'é'.repeat(512) }],
   ])('is used as it is: %s', (_, cell) => {
     expect(folding(cell)).toEqual({ kind: 'folded', changes: [OTHER, { ...CELL, ...cell }] });

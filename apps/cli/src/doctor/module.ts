@@ -10,14 +10,24 @@ const NAMED_MAX = 10;
 /** On DynamoDB each stream costs several read units. */
 const STREAMS_MAX = 5000;
 
-/**
- * Says what a fold-worker with the module in FOLD_REDUCERS would rebuild or refuse. It reads the stores, so the running
- * workers may have any module or release.
- */
-export async function checkModule(env: NodeJS.ProcessEnv, readsAll: boolean): Promise<Finding[]> {
+/** Says how the module in FOLD_REDUCERS is checked, and with `readsViews` what it would change. */
+export async function checkModule(env: NodeJS.ProcessEnv, readsViews: boolean, readsAll: boolean): Promise<Finding[]> {
   // The check of the settings reports a module that does not load.
   const module = await openReducers(env).catch(() => null);
   if (module === null) return [];
+  return [...noteUncopied(module), ...(readsViews ? await compareWithViews(env, module, readsAll) : [])];
+}
+
+function noteUncopied({ uncopied }: LoadedReducers): Finding[] {
+  const fix = 'a module that keeps all data in its states needs nothing; see "Pure functions" in docs/protocol/fold.md';
+  return uncopied === undefined ? [] : [{ level: 'note', area: 'fold', what: uncopied, cure: fix }];
+}
+
+/**
+ * Says what a fold-worker with the module would rebuild or refuse. It reads the stores, so the running workers may have
+ * any module or release.
+ */
+async function compareWithViews(env: NodeJS.ProcessEnv, module: LoadedReducers, readsAll: boolean): Promise<Finding[]> {
   try {
     const forecasts = await readForecasts(env, module, readsAll ? Infinity : STREAMS_MAX);
     return [...noteRebuilds(forecasts, readsAll ? Infinity : NAMED_MAX), ...warnOfRefusals(forecasts)];
