@@ -10,6 +10,9 @@ export interface RunningCall {
   readonly stream: Uint8Array;
 }
 
+/** A call that has filled more of the heap when it is ended gets no second attempt, which would be longer. */
+export const HEAP_SHARE_MAX = 1 / 8;
+
 const STREAM_BYTES_MAX = 1024;
 const BATCHES_MAX = 2 ** 30;
 const ENCODER = new TextEncoder();
