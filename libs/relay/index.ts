@@ -1,4 +1,5 @@
 export { Consumers, type ConsumersOptions } from './consumers/consumers.ts';
+export { findEmitted } from './consumers/emitted.ts';
 export { TableConsumers } from './consumers/table-consumers.ts';
 export { CursorWatch } from './cursor-watch.ts';
 export { DeadLetterService, letterId } from './dead-letters.ts';

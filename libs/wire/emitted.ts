@@ -19,6 +19,9 @@ const EMITTED = '_emitted';
 
 export const emittedTable = (kind: string): string => kind + EMITTED;
 
+/** A real table may have such a name too. */
+export const mayBeEmitted = (table: string): boolean => table.endsWith(EMITTED);
+
 export const emittedListName = (stream: string): string => `${stream}~emitted`;
 
 const EVENT = { envelopeVersion: 1, domain: 'event', field: 'body', opType: 'set', site: 0n, author: '' };

@@ -67,6 +67,7 @@ export const CHECKS: readonly Check[] = [
   { area: 'consumers', alert: 'TidemarkConsumerStalled', find: consumers.importMarkers },
   { area: 'consumers', alert: 'TidemarkWebhookParked', find: consumers.parkedBatches },
   { area: 'consumers', alert: 'TidemarkConsumerMisnamed', find: consumers.misnamed },
+  { area: 'consumers', alert: 'TidemarkConsumerMisnamed', find: consumers.unfed },
   { area: 'consumers', alert: 'TidemarkConsumerWithoutOps', find: consumers.withoutOps },
   { area: 'consumers', alert: 'TidemarkServiceWarning', find: consumers.missingFields },
 ];

@@ -92,3 +92,14 @@ test('while the store fails the values stay, their age rises, and the log says s
   }
   expect([world.pages, world.warnings]).toEqual([3, 1]);
 });
+
+test('the consumers of emitted records are counted for each table, over all tenants', async () => {
+  const { clock, world, add, lines } = watch();
+  const counts = async () => (await lines()).filter((line) => line.startsWith('tidemark_consumers_of_emitted'));
+  for (const source of ['a.usage', 'b.usage']) add('crm', { emitted: { table: 'quota_emitted', source, folds: [] } });
+  add('other');
+  expect(await counts()).toEqual(['tidemark_consumers_of_emitted{table="quota_emitted"} 2']);
+  world.all.length = 0;
+  clock.advance(60_000);
+  expect(await counts()).toEqual([]);
+});

@@ -46,6 +46,7 @@ class ConsumerGauges {
   readonly #consumers: Pick<Consumers, 'list'>;
   readonly #options: Options;
   readonly #count: Gauge;
+  readonly #ofEmitted: Gauge;
   readonly #gauges: readonly Shown[];
   #surveyedAtMs: number;
   /** Infinity while a survey is running. */
@@ -58,6 +59,11 @@ class ConsumerGauges {
     this.#options = options;
     this.#surveyedAtMs = clock.monotonic();
     this.#count = metrics.gauge('tidemark_consumers', 'Consumers and webhooks of the log.', ['kind']);
+    this.#ofEmitted = metrics.gauge(
+      'tidemark_consumers_of_emitted',
+      'Consumers and webhooks of the records that a projection has emitted to the table, in all tenants.',
+      ['table'],
+    );
     this.#gauges = gaugesOfEach(metrics);
   }
 
@@ -88,18 +94,22 @@ class ConsumerGauges {
 
   async #survey(): Promise<void> {
     const counts = { consumer: 0, webhook: 0 };
+    const emittedTables: string[] = [];
     let shown: Seen[] = [];
     let after: string | null = null;
     do {
       const { consumers, next } = await this.#consumers.list(after, CONSUMER_PAGE_MAX);
       const nowMs = this.#options.clock.now();
       for (const { kind } of consumers) counts[kind]++;
+      emittedTables.push(...consumers.flatMap(({ emitted }) => emitted?.table ?? []));
       // A series of zeros means a misspelt stream, but a split table may well have empty ones.
       const watched = consumers.filter(({ head, partitions }) => head > 0n || partitions === undefined);
       shown = worstOf([...shown, ...watched.map((consumer) => seenAt(consumer, nowMs))]);
       after = next;
     } while (after !== null);
     for (const [kind, count] of Object.entries(counts)) this.#count.set({ kind }, count);
+    this.#ofEmitted.reset();
+    for (const table of emittedTables) this.#ofEmitted.inc({ table });
     for (const [gauge, valueOf] of this.#gauges) {
       gauge.reset();
       for (const consumer of shown) gauge.set({ stream: consumer.stream, consumer: consumer.name }, valueOf(consumer));

@@ -60,6 +60,27 @@ export const EMIT_REPAIRS: readonly DeliveryRepair[] = [
     erased: ['erased-0', 'erased-1'],
   },
   {
+    title: 'a projection that was renamed',
+    message: /no projection emits to spent_emitted[^]*create the webhook for its KIND_emitted, from 0/,
+    prepare: (site) => emitToWebhook(site, SPENT),
+    async damage(site) {
+      await site.sendCalls('early', 2);
+      await untilSpent(site, ['early-0', 'early-1']);
+      await site.untilDelivered();
+      emitToWebhook(site, SPENT.replace('spent', 'used'));
+      await site.switchTo(current, ['fold-worker']);
+      await untilPasses(() => site.get('fold-worker', '/v1/streams/0.calls/documents/used/acme'));
+      await site.sendCalls('unheard', 2);
+      return site.untilDoctorSays('gets no more records of 0.calls');
+    },
+    async follow(site) {
+      site.defineWebhook({ stream: '0.used_emitted' });
+      await untilPasses(() => site.get('relay', '/v1/streams/0.used_emitted/consumers/crm'));
+      await site.tidemark('consumers', 'remove', EMITTED, 'crm');
+      expect((await site.run('status')).stdout).not.toContain('no more records');
+    },
+  },
+  {
     title: 'a projection that was removed after a deletion',
     message: /delete its states with tidemark fold remove retired/,
     prepare(site) {

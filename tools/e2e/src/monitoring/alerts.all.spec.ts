@@ -268,6 +268,20 @@ const TIMES: readonly { alert: string; series: Record<string, string>; quiet: nu
     quiet: 12,
     firing: 13,
   },
+  // At minute 8 the projection is renamed, or the first fold-worker reports.
+  ...[
+    { 'tidemark_fold_emits{table="old_emitted"}': '1x7 stale', tidemark_fold_chores: '0x20' },
+    { tidemark_fold_chores: '_x8 0x12' },
+  ].map((ofWorker) => ({
+    alert: 'TidemarkConsumerMisnamed',
+    series: {
+      'tidemark_consumers_of_emitted{table="old_emitted"}': '1x20',
+      'tidemark_fold_emits{table="new_emitted"}': '_x8 1x12',
+      ...ofWorker,
+    },
+    quiet: 12,
+    firing: 13,
+  })),
   {
     alert: 'TidemarkConsumerWithoutOps',
     series: { 'tidemark_consumer_cursor{stream="t"}': '0x20', 'tidemark_consumer_lag_ops{stream="t"}': '0x15 1x5' },
