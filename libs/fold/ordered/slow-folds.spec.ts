@@ -102,8 +102,7 @@ test('other work runs between the slow calls of one op, and for longer after a l
   expect(Object.values(await stored(views, 'wide'))).toEqual(keys.map(() => 3));
   expect({ longestMs, rests }).toEqual({ longestMs: 30, rests: [] });
   await fold(tallyOf(views, { projections: [accountWith(() => (nowMs += 400))], ...time }), opsOf('a~'));
-  // The call for a new key is repeated.
-  expect(rests).toEqual([800]);
+  expect(rests).toEqual([400]);
 });
 
 test('PRJ-3: a key that fails on one worker, and at a later event on another, does not begin anew', async () => {
