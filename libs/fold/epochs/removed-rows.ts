@@ -2,7 +2,7 @@ import type { StoredMark, Views } from '@tidemark/views';
 import { definitionOf, removedIn, definitionIn } from '../totals/revisions.ts';
 import { startsKindOf } from '../projections/emit-starts.ts';
 import { traceKindOf } from '../projections/record-trace.ts';
-import { failuresOf } from '../projections/failures.ts';
+import { failuresOf, ownerFailuresOf } from '../projections/failures.ts';
 
 /**
  * One pass that deletes the rows of the kinds that were removed from a stream's shown epoch (TOT-4). A kind never
@@ -42,6 +42,7 @@ export function obsoleteKinds({ revisions }: StoredMark): string[] {
   const projected = (revisions.projections?.removed ?? []).flatMap((kind) => [
     kind,
     failuresOf(kind),
+    ownerFailuresOf(kind),
     startsKindOf(kind),
     traceKindOf(startsKindOf(kind)),
   ]);

@@ -92,6 +92,9 @@ const OF_REQUEST = {
         'failed=skip reads the states all the same'
       : `the key ${json(key)} of the projection ${quoteShort(kind)} lacks ${event}: ${reason}; ${fix}; ` +
         'failed=skip reads the other keys',
+  'owner-failed': (kind: string, owner: string, event: string, reason: string, fix: string) =>
+    `any key of ${json(owner)} in the projection ${quoteShort(kind)} may lack ${event}: ${reason}; ${fix}; ` +
+    'failed=skip reads the states all the same',
   'document-parked': (kind: string, id: string | null, op: string, reason: string) =>
     `the document ${json(id)} of kind ${quoteShort(kind)} lacks the op ${op}, which is parked: ${reason}; ${UNPARK}`,
   'op-parked': ({ seq, reason }: ParkedOp) =>

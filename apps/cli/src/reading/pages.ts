@@ -87,7 +87,9 @@ function failuresIn(page: JsonObject['members']): string[] {
   const failed = page.get('failed');
   return (Array.isArray(failed) ? failed : []).map((failure) => {
     const [key, event, reason] = ['key', 'event', 'reason'].map((name) => (failure as JsonObject).members.get(name));
-    const subject = key === null ? 'any document may lack' : `the document ${JSON.stringify(key)} lacks`;
+    const owner = (failure as JsonObject).members.get('partition_key');
+    const anyDocument = owner === undefined ? 'any document' : `any document of ${JSON.stringify(owner)}`;
+    const subject = key === null ? `${anyDocument} may lack` : `the document ${JSON.stringify(key)} lacks`;
     return `${subject} ${event === null ? 'an op' : JSON.stringify(event)}: ${String(reason)}`;
   });
 }
