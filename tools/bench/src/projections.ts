@@ -9,6 +9,7 @@ import { median } from './measure/median.ts';
 import { publish, PUBLISH_HELP, PUBLISH_OPTIONS, readPublishMode, type Rows } from './measure/publish.ts';
 import { figure, machineLine, printJson, printMarkdown } from './measure/report.ts';
 import { PACKAGES } from './peers/others.ts';
+import { compareModules } from './projections/modules.ts';
 import { EVENTS_PER_ORDER } from './projections/orders.ts';
 import { type ReadTurn, readStates, sendTraffic } from './projections/readers.ts';
 import { copyStates, Deployment, Emmett, type OrderSystem, TidemarkTenant } from './projections/systems.ts';
@@ -19,13 +20,14 @@ import { peakBytesOf, postgresCounters } from './whole-path/usage.ts';
 
 const HELP = `npm run bench -- projections [JOB...] [--quick] [--profile FOLDER]
 
-Without a job, all are run, which takes about eight minutes on two cores.
+Without a job, all are run, which takes about ten minutes on two cores.
   emmett    on Postgres, beside Emmett: 200,000 events in batches, and then single events that are read at once
   embedded  the same on the embedded stores, without Emmett
   emit      a record for one event in a hundred, beside the same projection without emit
   reads     reads of single states on Postgres, beside a SELECT behind HTTP
   waiters   senders who wait for their own state, on a quiet table and among 200 events a second
   totals    a table with a total and no projection, beside the last release
+  modules   rebuilds, and single events of 500 tenants, with a plain module and a bundle, beside the last release
   keys      a million keys, while the fold-worker's heap is limited to its cache and 100 MiB
 
   --quick           very few events, to see that it works
@@ -36,7 +38,7 @@ The tables of reads and waiters can also be published alone: projections reads w
 
 const FULL = { warmUp: 1000, orders: 2500, turns: 8, singles: 50, keys: 1_000_000, totals: 20_000, trafficMs: 4000 };
 const QUICK = { warmUp: 100, orders: 200, turns: 1, singles: 5, keys: 4000, totals: 2000, trafficMs: 500 };
-const JOBS = { emmett, embedded, emit, reads, waiters, totals, keys };
+const JOBS = { emmett, embedded, emit, reads, waiters, totals, modules, keys };
 /** The table file of each tenant. Emmett keeps no document for each event. */
 const TABLES = {
   '': { ordered: true },
@@ -261,6 +263,12 @@ async function keys(): Promise<void> {
   await sendBatches(system, payments);
   await system.orders.verify(system.name, system.states());
   printMarkdown(['Keys', 'Events a second', "The fold-worker's peak memory, MiB"], rows);
+}
+
+async function modules(): Promise<void> {
+  const { orders, turns } = size;
+  const found = await compareModules([build, await lastRelease()], { orders, turns, tenants: values.quick ? 10 : 500 });
+  for (const [name, ratio] of found) noteRatio(name, ratio);
 }
 
 async function totals(): Promise<void> {

@@ -45,9 +45,9 @@ export class Deployment {
   #writesProfiles = false;
   readonly #module: string;
 
-  /** `module` is the file of the projections, in this folder. */
+  /** `module` is the file of the projections. A relative path begins in this folder. */
   constructor(module = 'order-module.ts') {
-    this.#module = path.join(import.meta.dirname, module);
+    this.#module = path.resolve(import.meta.dirname, module);
   }
 
   /** Starts the services with their defaults, but for the size of the queue. Tenant N gets the Nth table file. */
