@@ -158,6 +158,13 @@ const folding = (cell: object) => answerOf({ kind: 'folded', changes: [OTHER, { 
 const NO_WRITE = { value: undefined, rule: undefined, version: undefined };
 
 describe('the result of a reducer in code', () => {
+  it('is refused if it is a promise, whose rejection is handled', () => {
+    const rejected = Promise.reject(new Error('async'));
+    const handle = jest.spyOn(rejected, 'catch');
+    expect(answerOf(rejected)).toMatchObject({ kind: 'refused' });
+    expect(handle).toHaveBeenCalled();
+  });
+
   it.each([
     ['a register', {}],
     ['a member', { shape: 'set', member: 'tag' }],

@@ -6,8 +6,7 @@ import type { HeapWatchData } from './heap-watch.ts';
 /** In this time a loop can allocate about 50 MB. */
 const LOOK_MS = 20;
 const STDOUT = 1;
-const MESSAGE =
-  'a call of the module is filling the heap at this event: if the worker crashes, correct the module or void the event';
+const MESSAGE = 'a call of the module is filling the heap at this event: look for an endless loop, or keep less';
 
 const { batch, seq, stream, addedBytesMax } = workerData as HeapWatchData;
 const pause = new Int32Array(new SharedArrayBuffer(4));
