@@ -4,3 +4,4 @@ export { MemoryTables, aTotal, field, replacing, rest } from './totals.ts';
 export { withZoneRules } from './zone-rules.ts';
 export { EMITTED, EmitRig, emitting } from './emit.ts';
 export { KeyedRig } from './keyed.ts';
+export { project } from '../projections/driver.ts';
