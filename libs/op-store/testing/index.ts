@@ -4,6 +4,7 @@ import { changesCases } from './conformance/changes.ts';
 import { conditionalBatchCases, conditionCases } from './conformance/condition.ts';
 import type { IndexedOpStoreHarness, OpStoreHarness } from './conformance/harness.ts';
 import { aheadCases, readCases } from './conformance/read.ts';
+import { rewriteCases } from './conformance/rewrite.ts';
 import { erasingCases, listingCases } from './conformance/streams.ts';
 
 export * from './conformance/consumers.ts';
@@ -31,6 +32,7 @@ export const opStoreConformance: readonly ConformanceCase<OpStoreHarness>[] = [
   ...sharingCases,
   ...listingCases,
   ...erasingCases,
+  ...rewriteCases,
 ];
 
 /** The same, and what a store does that can tell which streams changed. */
