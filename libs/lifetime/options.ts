@@ -4,6 +4,7 @@ import {
   type ConsumerStore,
   type LifetimeStore,
   type LogLifetime,
+  type LogTransfer,
   type OpStore,
   type SeenOp,
   type StreamLifetime,
@@ -17,6 +18,8 @@ export interface LifetimeOptions extends Runtime {
   readonly lifetime: LifetimeStore;
   /** Missing in a process that only reads the log. */
   readonly consumers?: Pick<ConsumerStore, 'ofStream' | 'save'>;
+  /** Shows whether the log is being moved. Only a process that rewrites ops needs it. */
+  readonly transfer?: Pick<LogTransfer, 'mark'>;
   /** Null if TIDEMARK_ARCHIVE is not set. */
   readonly archive: Archive | null;
   /**

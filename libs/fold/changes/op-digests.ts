@@ -9,7 +9,7 @@ const KNOWN_MAX = 10_000;
 /** Tells one log from another by the op that it has at a seq. A log has no id that all stores and releases keep. */
 export class OpDigests {
   readonly #opStore: Pick<OpStore, 'readAhead' | 'floor'>;
-  /** The digests by seq and stream. They can be cached because an op never changes. */
+  /** The digests by seq and stream. One from before a rewrite of its op only costs a subscriber a snapshot. */
   readonly #known = new LruMap<string, string>(KNOWN_MAX);
 
   constructor(opStore: Pick<OpStore, 'readAhead' | 'floor'>) {

@@ -1,6 +1,7 @@
 import { Fault, highest } from '@tidemark/kernel';
 import { encodeState, type SeenOp, type SequencedOp } from '@tidemark/op-store';
 import { OP_FIELDS } from '@tidemark/wire';
+import { forgottenLike } from '@tidemark/wire/forget';
 import { type CopyOptions, pagesOf } from './copy-stream.ts';
 import {
   digestOf,
@@ -17,10 +18,12 @@ import {
   type MovedStreamState,
 } from './stream-state.ts';
 
-/** How far this run has found a stream equal in both logs. Ops and kept ids never change, so that stays true. */
+/** How far this run has found a stream equal in both logs. That stays true until ops are rewritten. */
 export interface ComparisonProgress {
   readonly opsThrough: bigint;
   readonly idsThrough: bigint;
+  /** The stream's `rewrites` when its ops were compared. */
+  readonly rewrites?: number | undefined;
   /** A hash of the state in which the whole stream was equal, or null if the source changed during the comparison. */
   readonly print: string | null;
 }
@@ -37,11 +40,12 @@ export async function compareStream(
   state: MovedStreamState,
   before: ComparisonProgress,
 ): Promise<ComparisonProgress> {
-  const opsThrough = await compareOps(options, stream, state, before.opsThrough);
+  const { rewrites, floor } = state.life;
+  const opsThrough = await compareOps(options, stream, state, rewrites === before.rewrites ? before.opsThrough : 0n);
   const difference = await otherDifference(options, stream, state, before);
-  if (difference === null) return { opsThrough, idsThrough: state.life.floor, print: printOfState(state) };
+  if (difference === null) return { opsThrough, idsThrough: floor, rewrites, print: printOfState(state) };
   if (options.isSealed || !(await mayBeUnfinished(options, stream, state))) throw differs(stream, difference);
-  return { ...before, opsThrough, print: null };
+  return { ...before, opsThrough, rewrites, print: null };
 }
 
 /** Returns true if the source has changed, or its last ops lie behind a hole that may still be filled. */
@@ -93,7 +97,12 @@ async function opDifference(
     seqsIn(target, stream, ops),
   ]);
   for (const [at, sequencedOp] of ops.entries()) {
-    if (!isSameOp(sequencedOp, copies[at])) return `the op at seq ${sequencedOp.seq} is missing or differs`;
+    const copy = copies[at];
+    if (!isSameOp(sequencedOp, copy)) {
+      const wasRewritten = copy?.op && isSameOp(sequencedOp, { ...copy, op: forgottenLike(sequencedOp.op, copy.op) });
+      const what = wasRewritten ? 'was copied before `tidemark forget` replaced values of it' : 'is missing or differs';
+      return `the op at seq ${sequencedOp.seq} ${what}`;
+    }
     if (places.get(sequencedOp.op.opId)?.join() !== String(sequencedOp.seq))
       return `the id of the op at seq ${sequencedOp.seq} does not resolve to it`;
   }

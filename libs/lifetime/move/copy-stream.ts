@@ -2,7 +2,7 @@ import { Fault, highest } from '@tidemark/kernel';
 import type { LogFiller, SeenOp, Segment, SequencedOp, StreamLifetime } from '@tidemark/op-store';
 import { provedPage } from '../options.ts';
 import { lineOf, SegmentDraft } from '../read/segment.ts';
-import { printOf } from '../retention/sweep.ts';
+import { printsOf } from '../retention/sweep.ts';
 import type { MoveEnds } from './ends.ts';
 import {
   digestOf,
@@ -155,5 +155,9 @@ async function fittedSegment(options: CopyOptions, stream: string, segment: Segm
   const draft = new SegmentDraft(after, prev);
   for await (const ops of pagesOf(options, stream, after, last))
     for (const sequencedOp of ops) draft.add(sequencedOp.seq, lineOf(sequencedOp));
-  return { ...plain, burned: draft.burned, prints: draft.lines().map(printOf) };
+  return {
+    ...plain,
+    burned: draft.burned,
+    prints: printsOf(draft.lines(), { mayBeRewritten: segment.link !== undefined }),
+  };
 }

@@ -101,8 +101,8 @@ export async function* segmentsOf(
 }
 
 /** Removes the members that only a two-phase store keeps. */
-export function plainSegment({ after, last, ops, bytes, prev, chain, digest }: Segment): Segment {
-  return { after, last, ops, bytes, prev, chain, digest };
+export function plainSegment({ after, last, ops, bytes, prev, chain, link, digest }: Segment): Segment {
+  return { after, last, ops, bytes, prev, chain, digest, link };
 }
 
 export function isSameSegment(one: Segment, other: Segment | null): boolean {

@@ -53,6 +53,8 @@ export type CutStep =
   | { readonly kind: 'read'; readonly what: keyof Readings }
   /** The stream was erased. The next run purges it first. */
   | { readonly kind: 'erased' }
+  /** Ops are being rewritten. Nothing may be listed or cut until that has ended. */
+  | { readonly kind: 'rewriting'; readonly sinceMs: number }
   /** Remove ops that a two-phase store still has below its floor. */
   | { readonly kind: 'sweep'; readonly last: bigint }
   /** Take the segments above the floor off the list, because the first of them is missing. */
@@ -74,6 +76,7 @@ export type CutStep =
 /** Work in progress comes first: a sweep before the next cut, and a cut before the next segment. */
 export function nextStep(facts: CutFacts): CutStep {
   if (facts.life.listStart !== facts.life.erasedThrough) return { kind: 'erased' };
+  if (facts.life.rewriting !== undefined) return { kind: 'rewriting', sinceMs: facts.life.rewriting.sinceMs };
   if (facts.store === 'two_phase') {
     if (facts.unswept === undefined) return { kind: 'read', what: 'unswept' };
     if (facts.unswept > 0n) return { kind: 'sweep', last: facts.unswept };

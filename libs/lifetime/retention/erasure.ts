@@ -25,9 +25,18 @@ export async function purge({ lifetime, archive }: LifetimeOptions, stream: stri
     const { version, listStart, erasedThrough, erasedAtMs, erasedAgainThrough, erasureWarning, folds, readers, jumps } =
       state;
     const kept = { version, erasedThrough, erasedAtMs, erasedAgainThrough, erasureWarning, folds, readers, jumps };
+    const { rewrites, rewriting } = state;
     return listStart === erasedThrough
       ? null
-      : { ...NO_LIFETIME, ...kept, listStart: erasedThrough, floor: erasedThrough, listed: erasedThrough };
+      : {
+          ...NO_LIFETIME,
+          ...kept,
+          rewrites,
+          rewriting,
+          listStart: erasedThrough,
+          floor: erasedThrough,
+          listed: erasedThrough,
+        };
   });
   await lifetime.forgetIds(stream, listStart);
   if (archive === null) return listStart;

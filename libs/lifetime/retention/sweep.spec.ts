@@ -2,6 +2,7 @@
 import { Fault } from '@tidemark/kernel';
 import type { DueList, LifetimeStore, Segment, TwoPhaseLifetimeStore } from '@tidemark/op-store';
 import { changeLog } from '../options.ts';
+import { forget } from '../testing/forget-cases.ts';
 import { HOUR, idsOf, Rig, rulesOf } from '../testing/rig.ts';
 import { sqlitePlace } from '../testing/sqlite-place.ts';
 import { Retention } from './retention.ts';
@@ -25,9 +26,10 @@ function inTwoPhases(lifetime: LifetimeStore): LifetimeStore {
     ...lifetime,
     kind: 'two_phase',
     due: dueList(),
-    async save(stream, state, { list } = {}) {
+    async save(stream, state, { list, replace } = {}) {
       const isSaved = await lifetime.save(stream, state, list && { list });
       if (isSaved) segments = [...segments.filter(({ last }) => last <= state.listed), ...(list ? [list] : [])];
+      if (isSaved) segments = segments.map((segment) => (segment.last === replace?.last ? replace : segment));
       return isSaved;
     },
     segmentAbove: async (_, seq) => segments.find(({ last }) => last > seq) ?? null,
@@ -79,6 +81,31 @@ describe.each([
     await expect(rig.cut('s', rule)).rejects.toThrow('away');
     await rig.cut('s', { ops: 99, then });
     expect(await idsInDatabase()).toEqual([...idsOf(10).slice(floor), 'op-2']);
+  });
+
+  /** Rewrites the second op, and raises the floor over it. */
+  async function cutRewritten(): Promise<void> {
+    await rig.cut('s', { ops: 99, then });
+    await forget(rig, 's', [2]);
+    jest.spyOn(rig.parts.lifetime as TwoPhaseLifetimeStore, 'remove').mockRejectedValueOnce(AWAY);
+    await expect(rig.cut('s', rule)).rejects.toThrow('away');
+  }
+
+  test.each([
+    ['as it is', null],
+    ['as a restore has brought it back', 'hello'],
+  ])('ERA-5: the row of a rewritten op is swept %s, and not appended again', async (_, value) => {
+    await cutRewritten();
+    if (value !== null) await rig.damage.set('s', 2n, 'value', value);
+    await rig.cut('s', rule);
+    expect(await idsInDatabase()).toEqual(idsOf(10).slice(then === 'delete' ? 6 : 4));
+  });
+
+  test('LIF-9: another op at the seq of a rewritten one moves to the end, although it has a stand-in', async () => {
+    await cutRewritten();
+    await rig.damage.set('s', 2n, 'op_id', 'late');
+    await rig.cut('s', rule);
+    expect((await idsInDatabase()).at(-1)).toBe('late');
   });
 });
 

@@ -7,6 +7,7 @@ import { recogniseCopy } from '../restore/copy.ts';
 import { holdsWebhooks, resumeWebhooks } from '../restore/webhook-hold.ts';
 import { NamedReaders } from '../retention/readers.ts';
 import { changeStream } from '../options.ts';
+import { forget } from './forget-cases.ts';
 import { beforeWrites, Killed, type MoveRig, seenOf } from './move-rig.ts';
 import { HOUR, idsOf, Rig } from './rig.ts';
 
@@ -36,6 +37,27 @@ async function fill(rig: MoveRig): Promise<void> {
 const sealing = { beforeOpen: () => Promise.reject(new Killed()) };
 
 export const moveCases: readonly MoveCase[] = [
+  {
+    title: 'ERA-5: a move takes rewritten ops and files along, and its source then refuses a rewrite',
+    async run(rig) {
+      await rig.from.push(10);
+      await rig.from.retain({ ops: 1 });
+      await forget(rig.from, 's', [6]);
+      await rig.move({ beforeSeal: async () => void (await forget(rig.from, 's', [2])) });
+      await expect(forget(rig.from, 's', [9])).rejects.toThrow('forget the person after the move');
+      const moved = await rig.moved();
+      expect([await seenOf(moved, ['s']), await moved.findings()]).toEqual([await seenOf(rig.from, ['s']), []]);
+    },
+  },
+  {
+    title: 'ERA-5: a move fails if ops that it has copied are rewritten, and the source stays the log',
+    async run(rig) {
+      await rig.from.push(10);
+      const moving = rig.move({ beforeSeal: async () => void (await forget(rig.from, 's', [6])) });
+      await expect(moving).rejects.toThrow('seq 6 was copied before `tidemark forget` replaced values of it');
+      expect(await rig.from.push(1, 'later')).toEqual([11n]);
+    },
+  },
   {
     title: 'CON-2: consumers come along as they are at the seal, and the old log confirms no later commit',
     async run(rig) {

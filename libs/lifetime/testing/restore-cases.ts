@@ -11,14 +11,14 @@ import { HOUR, idsOf, type LifetimeCase, type Place, type Rig } from './rig.ts';
 const ARCHIVE = { ops: 1 };
 
 /** As a relay starts on it. */
-async function restore(rig: Rig, copy: Place, restored?: string): Promise<Rig> {
+export async function restore(rig: Rig, copy: Place, restored?: string): Promise<Rig> {
   const started = await rig.beside(copy);
   await recogniseCopy(started.parts, restored);
   return started;
 }
 
 /** With a clock that ends each step as early as it can. */
-async function recoverAll({ parts, time }: Rig, request: RecoveryRequest = {}) {
+export async function recoverAll({ parts, time }: Rig, request: RecoveryRequest = {}) {
   let ms = 0;
   const hurried = { ...parts, clock: { now: () => time.now(), monotonic: () => (ms += HOUR) } };
   const sum = { appended: 0, erased: 0 };

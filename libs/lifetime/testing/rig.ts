@@ -61,13 +61,14 @@ export class Rig {
   }
 
   async open(): Promise<this> {
-    const { opStore, lifetime, consumers } = await this.place.open(this.time);
+    const { opStore, lifetime, consumers, transfer } = await this.place.open(this.time);
     this.consumers = this.#watched(consumers);
     await lifetime.enable();
     const options: CutOptions = {
       consumers: this.consumers,
-      database: this.#watched(opStore),
+      database: { ...this.#watched(opStore), refusal: opStore.refusal },
       lifetime: this.#watched(lifetime),
+      transfer,
       archive: this.#watched(this.archive),
       clock: this.time,
       sleeper: { sleep: async () => {} },

@@ -9,7 +9,7 @@ import {
 } from '@tidemark/op-store';
 import { type LifetimeOptions, provedPage } from '../options.ts';
 import { lineOf, opIn, type SegmentText } from '../read/segment.ts';
-import { readSegment } from '../read/segment-cache.ts';
+import { readSegment, readUnlessReplaced } from '../read/segment-cache.ts';
 import { givenUpAt } from '../retention/listed-files.ts';
 import { Chain, lineOrFault, type Verified } from './chain.ts';
 import { verifyPartition } from './verify-partition.ts';
@@ -44,6 +44,7 @@ class StreamCheck {
   readonly #hasLifetime: boolean;
   readonly #chain: Chain;
   #isPartition = false;
+  #atStart: Pick<StreamLifetime, 'rewrites'> = {};
 
   constructor(options: VerifyOptions, stream: string, log: LogLifetime | null) {
     this.#options = options;
@@ -57,6 +58,7 @@ class StreamCheck {
     const { database, lifetime } = this.#options;
     this.#isPartition = (await new Layouts(database).tableOfPartition(this.#stream)) !== null;
     const { floor, listed, ...state } = await this.#readState();
+    this.#atStart = state;
     // A restored table may be from before an erasure that the registry has only begun.
     const erased = this.#bases.some((base) => state.erasedThrough <= base) ? state.erasedThrough : state.listStart;
     // A two-phase store has ops below its floor during each cut.
@@ -97,7 +99,10 @@ class StreamCheck {
       this.#options.found(from + 1n, 'the op is missing');
       this.#chain.at = segment?.last ?? highest(end, state.listed);
     }
-    if (segment?.last === this.#chain.at) this.#chain.endSegment(segment);
+    if (segment?.last !== this.#chain.at) return;
+    // The chain of a segment without a file changes before its rows do.
+    if (wasRewritten(this.#atStart, now)) this.#chain.skipSegment(segment);
+    else this.#chain.endSegment(segment);
   }
 
   /** An op that is being appended may not be visible yet. */
@@ -112,17 +117,19 @@ class StreamCheck {
   }
 
   async #segment(segment: Segment): Promise<void> {
-    const { archive, found } = this.#options;
-    let text: SegmentText;
+    const { archive, lifetime, found } = this.#options;
+    let text: SegmentText | null;
     try {
-      text = await readSegment(archive, this.#stream, segment);
+      text = await readUnlessReplaced(lifetime, this.#stream, segment, () =>
+        readSegment(archive, this.#stream, segment),
+      );
     } catch (thrown) {
       if (asFault(thrown).code !== 'corrupt') throw thrown;
-      const state = await this.#readState();
-      if (state.erasedThrough < segment.last && !givenUpAt(state, segment.after + 1n))
-        found(segment.after + 1n, asFault(thrown).message);
+      if (!givenUpAt(await this.#readState(), segment.after + 1n)) found(segment.after + 1n, asFault(thrown).message);
       return this.#chain.skipSegment(segment);
     }
+    // The next step reads the list again.
+    if (text === null) return;
     const ops = Array.from(text.lines(this.#chain.at), opIn);
     for (let at = 0; at < ops.length; at += PAGE_OPS) {
       await this.#compare(ops.slice(at, at + PAGE_OPS));
@@ -137,7 +144,9 @@ class StreamCheck {
     if ((await this.#readState()).floor >= archived.at(-1)!.seq) return;
     const page = await database.readAhead(this.#stream, this.#chain.at, archived.length, 2 ** 26);
     const stored = new Map(page.map((seenOp) => [seenOp.seq, lineOrFault(seenOp)]));
-    const { floor, erasedThrough } = await this.#readState();
+    const now = await this.#readState();
+    if (wasRewritten(this.#atStart, now)) return;
+    const { floor, erasedThrough } = now;
     for (const sequencedOp of archived) {
       if (sequencedOp.seq <= highest(floor, erasedThrough) || stored.get(sequencedOp.seq) === lineOf(sequencedOp))
         continue;
@@ -172,4 +181,9 @@ class StreamCheck {
     if (this.#isPartition) await verifyPartition(this.#options, this.#stream, ops);
     await checked(page.length, bytes);
   }
+}
+
+/** The copies of an op differ during a rewrite, and so may two that were read before and after one. */
+function wasRewritten(before: Pick<StreamLifetime, 'rewrites'>, now: StreamLifetime): boolean {
+  return now.rewriting !== undefined || now.rewrites !== before.rewrites;
 }

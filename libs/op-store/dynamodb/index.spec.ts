@@ -45,6 +45,23 @@ describe('the stores of a relay in DynamoDB', () => {
     await other.opStore.close();
   });
 
+  dynamodbTest('ERA-5: rewrite at the pace of retention, and no op that outgrows its item', async ({ endpoint }) => {
+    const given = options(endpoint, await specTables(endpoint));
+    const { opStore } = await connectDynamodb(given);
+    const [small, large] = someOps(2);
+    await opStore.append('s', [small!, large!]);
+    const rewriteOf = (bytes: number) => [
+      { seq: 1n, op: small!, value: 'new', targetId: '' },
+      { seq: 2n, op: large!, value: 'x'.repeat(bytes), targetId: '' },
+    ];
+    await expect(opStore.rewrite('s', rewriteOf(400 * 1024))).rejects.toMatchObject({ code: 'too_large' });
+    expect((await opStore.read('s', 0n, 1)).ops[0]?.op).toEqual(small);
+    const startMs = given.clock.monotonic();
+    await opStore.rewrite('s', rewriteOf(200 * 1024));
+    expect(given.clock.monotonic() - startMs).toBeGreaterThanOrEqual(500);
+    await opStore.close();
+  });
+
   dynamodbTest('DDP-6: of which the log alone opens for a reader, on its own table', async ({ endpoint }) => {
     const { opsTable } = await specTables(endpoint);
     const { registryTable: _, ...rest } = options(endpoint, { opsTable, registryTable: 'no-such-registry' });

@@ -150,3 +150,32 @@ describe('damage', () => {
     expect(column('SELECT seq FROM stream_rows UNION ALL SELECT seq FROM packed_ids_0')).toEqual([]);
   });
 });
+
+test('ERA-5: a rewrite that would outgrow a pack is foreseen, and changes nothing', async () => {
+  const { opStore } = await scratch.open();
+  const ops = events(20);
+  await opStore.append('s', ops);
+  const value = 'x'.repeat(600_000);
+  const rewrites = [1n, 2n].map((seq) => ({ seq, op: ops[Number(seq) - 1]!, value, targetId: '' }));
+  await opStore.assertRewritable!('s', rewrites.slice(1));
+  await expect(opStore.assertRewritable!('s', rewrites)).rejects.toMatchObject({ code: 'too_large' });
+  await expect(opStore.rewrite('s', rewrites)).rejects.toMatchObject({ code: 'too_large' });
+  expect((await readAll(opStore, 's', 99)).map(({ op }) => op)).toEqual(ops);
+});
+
+test('ERA-5: after a rewrite and an overwrite, neither the file nor its WAL has the old row or pack', async () => {
+  const { opStore } = await scratch.open();
+  const ops = events(20, 'e', { value: 'private' });
+  await opStore.append('s', ops);
+  const [pack] = column<Buffer>('SELECT pack FROM stream_rows');
+  const hasOldBytes = () => {
+    const bytes = Buffer.concat([scratch.file, `${scratch.file}-wal`].map((file) => readFileSync(file)));
+    return [bytes.includes('private'), bytes.includes(pack!)];
+  };
+  expect(hasOldBytes()).toEqual([true, true]);
+  await opStore.rewrite(
+    's',
+    ops.map((op, at) => ({ seq: BigInt(at + 1), op, value: 'a much longer stand-in', targetId: '' })),
+  );
+  expect([await opStore.overwriteRemoved!(), hasOldBytes()]).toEqual([null, [false, false]]);
+});
