@@ -1,4 +1,5 @@
 import type { ReadPage, Segment, StreamLifetime } from '@tidemark/op-store';
+import { standInOf } from '@tidemark/wire/forget';
 import { opText } from '../checkers/stored-op.ts';
 import { anOp } from '../some-op.ts';
 import type { Plan } from './plan.ts';
@@ -21,11 +22,16 @@ export class Judge {
     lostOp: 0,
     tornHole: 0,
     loweredFloor: 0,
+    rewrittenOp: 0,
+    replacedSegment: 0,
     crash: 0,
     stall: 0,
   };
   /** Every cursor that a reader was given, in any timeline. */
   readonly cursors = new Set([0n]);
+  /** The ids of the ops that the operator has asked to forget, and of those for which a relay has confirmed it. */
+  readonly asked = new Set<string>();
+  readonly forgotten = new Set<string>();
   /** The first op that each seq held. */
   #log = new Map<bigint, string>();
   /** The seqs that the last restore lost. */
@@ -49,6 +55,7 @@ export class Judge {
   /** From now on the log is what these tables and their segments hold. `origin`: the log that they were copied from. */
   watch(tables: Tables, origin: ReadonlyMap<bigint, string> = new Map()): ReadonlyMap<bigint, string> {
     this.#unknown.clear();
+    this.forgotten.clear();
     const { ops: stored, restoredLife: life } = tables;
     const log = new Map([...[...origin].filter(([seq]) => seq <= life.floor), ...stored]);
     this.#lost = [...this.#log.keys()].filter((seq) => !log.has(seq));
@@ -64,7 +71,8 @@ export class Judge {
       if (tables !== this.#tables) return;
       for (const { seq, item } of writes.filter(({ stream, seq }) => stream === STREAM && seq > 0n)) {
         const id = item?.['op_id']?.S ?? stored.get(seq)!;
-        if (item !== null) {
+        if (item !== null && this.asked.has(id) && stored.get(seq) === id) this.counts.rewrittenOp++;
+        else if (item !== null) {
           this.#stored(seq, id);
           stored.set(seq, id);
         } else if (stored.delete(seq)) {
@@ -88,7 +96,12 @@ export class Judge {
         const { floor } = stateOf<StreamLifetime>(item);
         if (floor > 0n && !listed.has(floor)) this.fail(`the op at the floor, ${floor}, is in no segment`);
       } else if (isSegment(item)) {
-        const { after, last, burned = [] } = stateOf<Segment>(item);
+        const { after, last, link, burned = [] } = stateOf<Segment>(item);
+        if (link !== undefined) {
+          this.counts.replacedSegment++;
+          if (!before || stateOf<Segment>(before).after !== after) this.fail(`no segment after ${after} is replaced`);
+          return;
+        }
         if (after !== end) this.fail(`a segment begins after ${after}, and the list ends at ${end}`);
         for (const [seq, id] of stored)
           if (seq > after && seq <= last && !burned.some(([from, to]) => from <= seq && seq <= to)) listed.set(seq, id);
@@ -114,18 +127,28 @@ export class Judge {
     if (this.#log.get(seq) !== id && !this.#reusesSeqs) this.fail(`${id} is answered with ${seq}, where it is not`);
   }
 
-  read(after: bigint, { ops, next }: ReadPage): void {
+  /** `forgotten`: when the read began. */
+  read(after: bigint, { ops, next }: ReadPage, forgotten: ReadonlySet<string>): void {
     this.cursors.add(next);
     if (after < this.#tables.life.floor) this.counts.archivedPage++;
     if (this.#reusesSeqs) return;
     for (const [nth, { seq, op }] of ops.entries()) {
       const isInOrder = seq > (ops[nth - 1]?.seq ?? after) && seq <= next;
-      if (!isInOrder || opText(op) !== opText(anOp({ opId: this.#log.get(seq) ?? '' })))
+      const opId = this.#log.get(seq) ?? '';
+      const isRewritten = this.asked.has(opId) && op.value === standInOf(opId);
+      if (!isInOrder || opText(op) !== opText(anOp({ opId, ...(isRewritten && { value: op.value }) })))
         this.fail(`a reader at ${after} gets a wrong op at ${seq}`);
+      if (forgotten.has(opId) && !isRewritten) this.fail(`a reader at ${after} gets the old value of ${opId}`);
     }
     for (const [seq, id] of this.#log)
       if (seq > after && seq <= next && !this.#mayBeLate(id) && !ops.some((one) => one.seq === seq))
         this.fail(`a reader at ${after} skips ${id} at ${seq}`);
+  }
+
+  /** Returns the ops that the log has and no rule has deleted, by ascending seq. */
+  get served(): [seq: bigint, id: string][] {
+    const { ruleDeletedThrough } = this.#tables.life;
+    return [...this.#log].filter(([seq]) => seq > ruleDeletedThrough).sort(([a], [b]) => Number(a - b));
   }
 
   gone(after: bigint, floor: bigint): void {

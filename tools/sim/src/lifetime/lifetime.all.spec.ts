@@ -6,7 +6,7 @@ import { runLifetimeSeeds } from './seeds.ts';
 const HANG_MS = 600_000;
 
 test(
-  'LIF-3, LIF-8, LIF-9, LIF-11, LIF-12, LIF-13: cuts and restores lose, double and skip no op, and the relays were not spared',
+  'LIF-3, LIF-8, LIF-9, LIF-11, LIF-12, LIF-13, ERA-5: cuts and restores lose, double and skip no op, and the relays were not spared',
   async () => {
     const { failures, anomalies } = await runLifetimeSeeds(LIFETIME_CASES, [1, 2, 3]);
     expect(failures).toEqual([]);

@@ -181,4 +181,22 @@ export const LIFETIME_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
       sleeper: { sleep: (ms, signal) => options.sleeper.sleep(ms === 1000 && !signal ? 0 : ms, signal) },
     }),
   },
+  'rewrites the rows of a segment without a file, and keeps its hashes': {
+    caughtIn: 'lifetime-forget',
+    seed: 1,
+    caught: /stored twice/,
+    change: ({ lifetime }) =>
+      around(lifetime, 'save', (save) => (stream, life, effect) => {
+        return save(stream, life, effect?.replace?.digest === null ? {} : effect);
+      }),
+  },
+  'stores no note of a rewrite': {
+    caughtIn: 'lifetime-forget',
+    seed: 1,
+    caught: /old value/,
+    change: ({ lifetime }) =>
+      around(lifetime, 'save', (save) => (stream, life, effect) => {
+        return save(stream, { ...life, rewriting: undefined }, effect);
+      }),
+  },
 };

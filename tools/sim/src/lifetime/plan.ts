@@ -9,6 +9,8 @@ export interface LifetimeCase {
   readonly losesCounter?: boolean;
   /** The registry of a backup may have cut ops that its ops table never had. */
   readonly isAhead?: boolean;
+  /** An operator has values of ops replaced, in requests that relays may die of. */
+  readonly forgets?: boolean;
   readonly timeline?: 'new tables' | 'same tables';
 }
 
@@ -29,6 +31,13 @@ export const LIFETIME_CASES: readonly LifetimeCase[] = [
     isAhead: true,
   },
   { name: 'lifetime-timeline', about: 'a timeline begins in the tables of running relays', timeline: 'same tables' },
+  { name: 'lifetime-forget', about: 'ops are rewritten while two relays cut, sweep, stall and die', forgets: true },
+  {
+    name: 'lifetime-forget-restore',
+    about: 'two restores of backups that are older than the rewritten archive',
+    timeline: 'new tables',
+    forgets: true,
+  },
 ];
 
 export interface Plan extends LifetimeCase {

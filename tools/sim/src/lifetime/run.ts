@@ -1,7 +1,10 @@
+import { gunzipSync } from 'node:zlib';
 import { MemoryArchive } from '@tidemark/archive/testing';
-import { Gone, recover } from '@tidemark/lifetime';
+import { asFault } from '@tidemark/kernel';
+import { forgetOps, Gone, type OpForgetting, recover } from '@tidemark/lifetime';
 import type { ReadPage } from '@tidemark/op-store';
 import type { Op } from '@tidemark/wire';
+import { standInOf } from '@tidemark/wire/forget';
 import { RawTable } from '../actors/raw.ts';
 import { clientOf } from '../dynamo/sim-client.ts';
 import { calm } from '../dynamo/weather.ts';
@@ -65,6 +68,7 @@ class Story {
     await this.#push(this.#newOps());
     this.#startClients();
     if (plan.hasOthers) this.#startOthers();
+    if (plan.forgets) this.#during(1500, () => this.#forget(this.#choosePerson()));
     this.#during(4000, async () => this.#mishap());
     await this.#process.sleep(STORM_MS);
     if (plan.losesCounter) tables.dynamo.database.put(STREAM, 0n, null);
@@ -106,6 +110,46 @@ class Story {
       await table.round([anOp({ opId: `${OTHER}-one-${++ops}` })], { expected: base, base, check: true });
     };
     for (const write of [add, add, transact]) this.#during(1500, () => write().catch(() => {}));
+  }
+
+  /** Returns the ids of an op that retention is about to reach, and of any other. */
+  #choosePerson(): string[] {
+    const ids = this.#world.judge.served.map(([, id]) => id);
+    return ids.length === 0 ? [] : [this.#any(ids.slice(-12)), this.#any(ids)];
+  }
+
+  /** Like the command, it names only ops in which a reader finds the old value, so no retry repairs the others. */
+  #forget(ids: readonly string[]): Promise<unknown> {
+    const { judge, plan } = this.#world;
+    for (const id of ids) judge.asked.add(id);
+    return this.#ask('relay', async ({ parts, log }) => {
+      const { tables } = this.#world;
+      const ops: OpForgetting[] = [];
+      const found: string[] = [];
+      for (const [seq, opId] of judge.served.filter(([, id]) => ids.includes(id))) {
+        const [seen] = await log.readAhead(STREAM, seq - 1n, 1);
+        if (seen?.seq !== seq) continue;
+        found.push(opId);
+        const standIn = standInOf(opId);
+        if (seen.op?.value !== standIn) ops.push({ seq, opId, standIn, values: [0], renames: false });
+      }
+      const result = await forgetOps(parts, STREAM, ops).catch((thrown: unknown) => {
+        // A restored log refuses until it is recovered.
+        if (plan.timeline !== undefined && asFault(thrown).message.includes('tidemark log recover')) return null;
+        throw thrown;
+      });
+      if (result !== null && tables === this.#world.tables) for (const id of found) judge.forgotten.add(id);
+      return result;
+    });
+  }
+
+  #expectNoCopies(): void {
+    const { archive, judge } = this.#world;
+    for (const [name, file] of (archive as MemoryArchive).stored) {
+      const text = name.endsWith('.gz') ? gunzipSync(file).toString() : '';
+      for (const id of judge.forgotten)
+        if (text.includes(JSON.stringify(anOp({ opId: id }).value))) judge.fail(`${name} has the old value of ${id}`);
+    }
   }
 
   #mishap(): void {
@@ -169,6 +213,7 @@ class Story {
     await Promise.all(this.#actors);
     await this.#process.sleep(LATE_MS);
     await this.#push(this.#pushed.flat());
+    if (this.#world.plan.forgets) await this.#forget([...judge.asked]);
     this.part = 'the cut';
     // New relays begin with a scan, which finds what other makes wrote.
     this.#restart(0, 1, 2);
@@ -185,6 +230,7 @@ class Story {
       after = page.next;
     }
     judge.finish(ids);
+    this.#expectNoCopies();
   }
 
   #newOps(): Op[] {
@@ -207,8 +253,9 @@ class Story {
 
   async #judged(after: bigint, read: () => Promise<ReadPage>): Promise<ReadPage> {
     try {
+      const forgotten = new Set(this.#world.judge.forgotten);
       const page = await read();
-      this.#world.judge.read(after, page);
+      this.#world.judge.read(after, page, forgotten);
       return page;
     } catch (thrown) {
       if (!(thrown instanceof Gone)) throw thrown;
