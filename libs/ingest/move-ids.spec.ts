@@ -48,7 +48,7 @@ test('MOV-3: ids get the erasures of the new broker, those of restores stay apar
 });
 
 test('MOV-3: ids that are stored as hashes are found by their ops, once each, and the others are counted', async () => {
-  const stored = [known('named'), known('12', 0n, 7), known('deleted')];
+  const stored = [known('named'), known('12', 0n, 7), known('deleted'), known('["e1"]'), known('["o","e2"]')];
   const ids: IdTransfer = {
     kind: 'hashed',
     count: async () => stored.length,
@@ -60,8 +60,10 @@ test('MOV-3: ids that are stored as hashes are found by their ops, once each, an
   const events = async function* () {
     yield { topic, ops: [opOf('12', 3, 'salt', '{"id":12}'), opOf('named', 0, 'named', '{}')] };
     yield { topic, ops: [opOf('12', 7, 'salt', '{"of":[{"id":12}],"see":"named"}')] };
+    // With a partition key, the known id lacks the key, unless 0.14.0 has stored it.
+    yield { topic, ops: ['["o","e1"]', '["o","e2"]'].map((id) => opOf(id, 0, id, '{}')) };
   };
   const [broker, moved] = [newBroker(), [] as KnownId[]];
   const counts = await moveIds({ source: { ids, broker }, target: { ids: listed(moved), broker }, events });
-  expect([counts, moved]).toEqual([{ ids: 2, unnamed: 1 }, stored.slice(0, 2)]);
+  expect([counts, moved]).toEqual([{ ids: 4, unnamed: 1 }, stored.toSpliced(2, 1)]);
 });

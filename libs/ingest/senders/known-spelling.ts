@@ -23,8 +23,10 @@ export async function preferKnownSpellings(
   context: PrepareContext,
   raw: readonly RawRecord[],
   prepared: readonly Prepared[],
+  asClaimed: (record: Prepared) => Prepared,
 ): Promise<readonly Prepared[]> {
-  const others = raw.map((record, at) => prepareOtherSpelling(record, prepared[at], context));
+  const prepareOne = (record: RawRecord): Prepared => asClaimed(prepare(record, context));
+  const others = raw.map((record, at) => prepareOtherSpelling(record, prepared[at], prepareOne));
   const ids = new Map(others.flatMap((other) => (other === null ? [] : [[other.id.key.id, other.id] as const])));
   if (ids.size === 0) return prepared;
   const erased = await erasures.look({ tenant: context.tenant, table: context.table.name });
@@ -46,11 +48,11 @@ export async function preferKnownSpellings(
 function prepareOtherSpelling(
   raw: RawRecord,
   own: Prepared | undefined,
-  context: PrepareContext,
+  prepareOne: (record: RawRecord) => Prepared,
 ): (Ready & { id: RecordId }) | null {
   if (own?.kind !== 'ready') return null;
   const respelled = inOtherMode(raw);
-  const other = respelled && prepare(respelled, context);
+  const other = respelled && prepareOne(respelled);
   if (other?.kind !== 'ready' || other.id === null || other.id.key.id === own.id?.key.id) return null;
   return { ...other, id: other.id };
 }

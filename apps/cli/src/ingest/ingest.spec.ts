@@ -19,6 +19,7 @@ const FILES = {
   'retry.json': '{"event_id":"a","meta":{"try":1}}\n{"event_id":"a","meta":{"try":2}}',
   'modes.json': '{"event_id":"a","datacontenttype":"application/json"}\n{"event_id":"a"}',
   'deliveries.json': '{"event_id":"a","id":"1"}\n{"event_id":"a","id":"2"}',
+  'keys.json': '{"event_id":"a","org":"007"}\n{"event_id":"a","org":"7"}',
   'price.json': '{"event_id":"a","price":"N/A"}',
   'calls.json': CALLS.join('\n'),
 };
@@ -107,6 +108,19 @@ test.each([
   const tables = { tables: [{ name: 'events', id_field: 'event_id', ...rules }] };
   expect(await ingest(`${file} --dry-run`, { ingest: valid, tables })).toMatchObject({ code: 0 });
   expect(await ingest(`${file} --dry-run`, { ingest: valid })).toMatchObject({ code: 1 });
+});
+
+test('PAR-9: a dry run finds an id under two partition keys, unless ingest counts it for each key', async () => {
+  const tables = { tables: [{ name: 'events', id_field: 'event_id', partition_key: 'org' }] };
+  const dryRun = (...ids: string[]) => {
+    const results = ids.map((id, at) => ({ index: at + 1, valid: true, dedupe_id: id }));
+    return ingest('keys.json --dry-run', { tables, ingest: { results } });
+  };
+  expect(await dryRun('["a"]', '["a"]')).toMatchObject({
+    code: 1,
+    stderr: like(/keys.json:1 has the id a\n.*set "id_field": \["org","event_id"\]/s),
+  });
+  expect(await dryRun('["007","a"]', '["7","a"]')).toMatchObject({ code: 0 });
 });
 
 test('--strict warns of an amount that no total can read, and says that it imports the record', async () => {

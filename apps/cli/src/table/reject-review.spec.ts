@@ -1,4 +1,5 @@
 import { withNewId } from '@tidemark/ingest/new-id';
+import { UNDER_ANY_KEY } from '@tidemark/ingest/plain-ids';
 import type { IdRules } from '@tidemark/ingest/prepare';
 import { type Reject, sameIdError, type TotalRule } from '@tidemark/tables';
 import { memberField, parseField } from '@tidemark/wire';
@@ -30,8 +31,8 @@ function rejectWith(fields: object, error = sameIdError('id')): Reject {
 }
 
 function reviewAll(rejects: Reject[], stored = [recordWith({})], rules: Partial<IdRules> = {}): RejectVerdict[] {
-  const table = { dedupe: true, idField: ID, requireId: true, timestamps: [], fold: { totals: [USAGE] }, ...rules };
-  const review = new RejectReview(table, ID);
+  const table = { dedupe: true, idField: ID, requireId: true, timestamps: [], sender: null, ...rules };
+  const review = new RejectReview({ ...table, fold: { totals: [USAGE] } }, ID);
   for (const reject of rejects) review.watch(reject);
   for (const text of ['not json', '{}', ...stored]) review.addStored(text);
   return rejects.map((reject) => review.review(reject));
@@ -99,4 +100,14 @@ test("a confined caller's retry is not called other usage for lacking the custom
     caller: 'acme',
   }));
   expect(kindsOf(reviewAll(rejects))).toEqual(['incomplete', 'other']);
+});
+
+test('a record is compared with that of another partition key only if its id counts once under all keys', () => {
+  const review = (error: string, ...fields: object[]) => {
+    const rejects = fields.map((changes) => rejectWith(changes, error));
+    return kindsOf(reviewAll(rejects, [recordWith({ shop: 1 })], { partitionKey: memberField('shop') }));
+  };
+  const others = [{ shop: 2 }, { shop: 2, ...OTHER }, { shop: 3, ...OTHER }];
+  expect(review(sameIdError(`"id"${UNDER_ANY_KEY}`), ...others)).toEqual(['retry', 'other', 'repeat']);
+  expect(review(sameIdError('"id"'), ...others)).toEqual(['unknown', 'unknown', 'unknown']);
 });

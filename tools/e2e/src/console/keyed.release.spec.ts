@@ -18,7 +18,7 @@ const site = new UsageSite({ baskets: { partitions: 4, partition_key: 'basket' }
 site.pageTest('a table with a partition key shows the failures of all partitions, and their voids', async (open) => {
   await site.send(
     'baskets',
-    [...'abcd'].map((basket) => ({ event_id: 'first', basket, item: 'tea' })),
+    [...'abcd'].map((basket) => ({ event_id: `first-${basket}`, basket, item: 'tea' })),
   );
   await shows(await open('tables/acme'), '[data-label=Projections] .good', 'basket');
   const page = await open('tables/acme/baskets', signToken('reader'));

@@ -14,6 +14,7 @@ const PARTITIONS = 4;
 const FILE = {
   partitions: PARTITIONS,
   partition_key: 'customer',
+  id_field: ['customer', 'event_id'],
   totals: { last: { by: ['customer'], latest: ['seconds'] } },
 };
 const STATES = '/v1/streams/0.calls/documents/trail';
