@@ -3,7 +3,7 @@
 //   node tools/bench/src/invoices.ts [--quick] [models] [cycle] [hourly] [years]
 //
 //   models  a month of 10,000 customers by day and four models
-//   cycle   the same from the 10th to the 10th, which no rollup serves
+//   cycle   the same from the 10th to the 10th, which reads the days of two months
 //   hourly  a month of 1,400 customers by hour
 //   years   the 24th month of 10,000 customers, with all earlier months open. An invoice reads one group of the rollup
 //           for each customer and month, however many events it has, so each has only one. The invoices 2 to 23 are
@@ -70,12 +70,13 @@ const CASES: Readonly<Record<string, Case>> = {
     months: 24,
   },
 };
-/** Runs the built command, and prints its peak memory in KB as the last line of its errors. */
+/** Runs the built command, and prints its µs of CPU and its peak memory in KB as the last line of its errors. */
 const RUN_COMMAND = `
   const { main } = await import(process.argv[1]);
   process.exitCode = await main(process.argv.slice(2));
   const status = process.getBuiltinModule('fs').readFileSync('/proc/self/status', 'utf8');
-  console.error(/VmHWM:\\s*(\\d+)/.exec(status)[1]);`;
+  const { user, system } = process.cpuUsage();
+  console.error(String(user + system), /VmHWM:\\s*(\\d+)/.exec(status)[1]);`;
 
 async function measure({ usage, calls, by, months, range }: Case): Promise<string[]> {
   const site = new Site();
@@ -110,8 +111,8 @@ async function measure({ usage, calls, by, months, range }: Case): Promise<strin
     const seconds = (performance.now() - startMs) / 1000;
     const foldSeconds = (usageOf(fold).processorUs - foldStartUs) / 1e6;
     const rows = check(stdout, calls, by, startOfMonth(months));
-    const commandMb = Number(stderr.trim().split('\n').at(-1)) / 1024;
-    return [rows, seconds, commandMb, foldSeconds, peakBytesOf(fold) / 2 ** 20].map(figure);
+    const [commandUs = 0, commandKb = 0] = stderr.trim().split('\n').at(-1)!.split(' ').map(Number);
+    return [rows, seconds, commandUs / 1e6, commandKb / 1024, foldSeconds, peakBytesOf(fold) / 2 ** 20].map(figure);
   } finally {
     await site.stop();
   }
@@ -162,6 +163,6 @@ for (const name of names) {
   results.push([name, figure(CASES[name]!.calls.count), ...(await measure(CASES[name]!))]);
 }
 printMarkdown(
-  ['Case', 'Events', 'Rows', 'Seconds', 'Command, MB', 'Fold-worker, s of CPU', 'Fold-worker, MB'],
+  ['Case', 'Events', 'Rows', 'Seconds', 'Command, s of CPU', 'Command, MB', 'Fold-worker, s of CPU', 'Fold-worker, MB'],
   results,
 );

@@ -16,8 +16,8 @@ import { publish, PUBLISH_OPTIONS, readPublishMode, type Row } from './measure/p
 import { readmeTotal } from './measure/readme-total.ts';
 import { figure, machineLine, printJson, printMarkdown } from './measure/report.ts';
 import { type PlainTable, createPlainTable } from './queries/plain-table.ts';
-import { STREAM, Site, type Store, createCalls, customerOf, listTimes, loadCalls } from './queries/site.ts';
-import { lastRelease, thisBuild } from './whole-path/systems.ts';
+import { type Calls, STREAM, Site, type Store, createCalls, customerOf, listTimes, loadCalls } from './queries/site.ts';
+import { type Build, lastRelease, thisBuild } from './whole-path/systems.ts';
 import { usageOf } from './whole-path/usage.ts';
 
 interface Shape {
@@ -40,6 +40,12 @@ interface ResultRow {
   readonly time?: string;
   readonly count: number;
   readonly sum: { readonly price: number };
+}
+
+interface Worker {
+  readonly server: Server;
+  /** Its Postgres, if it has one. */
+  readonly database: readonly Server[];
 }
 
 /** What answers a question, and the servers whose CPU time that takes. */
@@ -109,44 +115,46 @@ function describeShape(name: (typeof SHAPES)[number], store: Store): Shape {
   }
 }
 
+/** Each build reads the groups that it has folded itself, because their stored forms may differ. */
 async function measureShape(store: Store, shape: Shape): Promise<Measurement[]> {
-  const site = new Site();
+  const [site, releasedSite] = [new Site(), new Site()];
   try {
-    await site.start(store, readmeTotal('time', 'price'));
     const calls = createCalls(shape.days, shape.customers, shape.eventsPerDay);
-    const relay = await site.startService(build, 'relay');
-    const loader = await site.startService(build, 'fold-worker');
-    await loadCalls(relay, loader, calls);
-    await Promise.all([relay.stop(), loader.stop()]);
+    const current = await startWorker(site, store, build, calls);
+    const released = await startWorker(releasedSite, store, release, calls);
     const table = await createPlainTable(site, calls);
-    // Both builds get a new process, because the one that has folded the events has a larger heap.
-    const current = await site.startService(build, 'fold-worker');
-    const released = await site.startService(release, 'fold-worker');
     const measurements: Measurement[] = [];
-    for (const question of shape.questions)
-      measurements.push(await compare(site, { current, released }, table, question));
+    for (const question of shape.questions) measurements.push(await compare({ current, released }, table, question));
     await table.close();
     return measurements;
   } finally {
-    await site.stop();
+    await Promise.all([site.stop(), releasedSite.stop()]);
   }
+}
+
+async function startWorker(site: Site, store: Store, of: Build, calls: Calls): Promise<Worker> {
+  await site.start(store, readmeTotal('time', 'price'));
+  const relay = await site.startService(of, 'relay');
+  const loader = await site.startService(of, 'fold-worker');
+  await loadCalls(relay, loader, calls);
+  await Promise.all([relay.stop(), loader.stop()]);
+  // The process that has folded the events has a larger heap, so a new one is measured.
+  return { server: await site.startService(of, 'fold-worker'), database: site.postgres ? [site.postgres] : [] };
 }
 
 /** Measures the three in turns, and checks every response against SQL. */
 async function compare(
-  { postgres }: Site,
-  workers: Record<'current' | 'released', Server>,
+  workers: Record<'current' | 'released', Worker>,
   table: PlainTable,
   question: Question,
 ): Promise<Measurement> {
-  const database = postgres ? [postgres] : [];
   const sql = writeSql(question);
   // Each question gets the index that suits it.
   if (question.selects === 'days') await table.sql('CREATE INDEX by_day ON events (day, cents)');
   const expected = await table.sql(sql);
   const groups = { current: 0, released: 0 };
   const measureWorker = async (name: keyof typeof workers): Promise<number> => {
-    const worker = workers[name];
+    const { server: worker, database } = workers[name];
     const connection = await Connection.open(worker.endpoint);
     const url = writeUrl(question);
     const responses = new Set<string>();
@@ -157,15 +165,15 @@ async function compare(
     return ms;
   };
   for (const name of ['current', 'released'] as const) {
-    const warmAtUs = usageOf(workers[name]).processorUs + WARM_UP_US;
-    while (usageOf(workers[name]).processorUs < warmAtUs) await measureWorker(name);
+    const warmAtUs = usageOf(workers[name].server).processorUs + WARM_UP_US;
+    while (usageOf(workers[name].server).processorUs < warmAtUs) await measureWorker(name);
   }
   const rounds: Times[] = [];
   for (let round = 0; round < ROUNDS; round++)
     rounds.push({
       current: await measureWorker('current'),
       released: await measureWorker('released'),
-      sql: await measureTurn({ servers: database, isInProcess: true, run: () => table.sql(sql) }),
+      sql: await measureTurn({ servers: workers.current.database, isInProcess: true, run: () => table.sql(sql) }),
     });
   await table.sql('DROP INDEX IF EXISTS by_day');
   const medianOf = (name: keyof Times): number => median(rounds.map((round) => round[name]));
