@@ -3,18 +3,21 @@ import { LAST_RELEASE } from '@tidemark/tools-services';
 import { CallsSite } from '../partitions/job.ts';
 import { untilPasses } from '../testing/deployment.ts';
 import { buildRelease, current } from '../testing/release.ts';
+import { type Servers, startServers } from '../testing/servers.ts';
 import { ServiceProcess, buildServices } from '../testing/service-process.ts';
 
 const USAGE = { by: [{ field: 'time', every: 'hour', zone: 'Europe/Berlin' }, 'customer'], sum: ['seconds'] };
 const TOTAL = 'table total calls usage --every hour --time time --zone Europe/Berlin --by customer --sum seconds';
 const JANUARY = 'by=customer&from=2026-01-01&to=2026-02-01';
 const like = expect.stringContaining;
+let servers: Servers;
 let released: string;
 
 jest.setTimeout(300_000);
 beforeAll(async () => {
-  [released] = await Promise.all([buildRelease(LAST_RELEASE), buildServices()]);
+  [servers, released] = await Promise.all([startServers(), buildRelease(LAST_RELEASE), buildServices()]);
 });
+afterAll(() => servers.stop());
 
 const run = (site: CallsSite, line: string) => site.tidemark(...line.split(' '));
 
@@ -61,6 +64,44 @@ test('OPS-5: the last release folds the rollups beside this build, and after a r
   expect(await site.get('fold-worker', '/v1/streams/0.calls/watermark')).toMatchObject({ epoch: 1, build: null });
   await run(site, 'log verify --views');
 });
+
+test.each(['sqlite', 'postgres', 'dynamodb'] as const)(
+  'QRY-9, OPS-5: on %s, invoices from the 10th are exact while this build and the last release fold in turns',
+  async (store) => {
+    await using site = await CallsSite.on(store, servers);
+    const send = async (...days: string[]) => {
+      await site.send(days.flatMap(callsOn));
+      await run(site, 'query calls usage --wait');
+    };
+    const bill = async (period: string) => {
+      const rows = (await run(site, `invoice calls usage invoices --by customer --json ${period}`)).trim().split('\n');
+      return rows.map((row) => JSON.parse(row)).map(({ adjustment, sum }) => [adjustment, sum.seconds]);
+    };
+    const expectFirstPeriod = async (seconds: number, groups: number) => {
+      const route = '/v1/streams/0.calls/totals/usage?by=customer&from=2026-01-10&to=2026-02-10';
+      expect(await site.get('fold-worker', route)).toMatchObject({ rows: [{ sum: { seconds } }], groups_read: groups });
+    };
+    await run(site, 'table add calls');
+    await run(site, 'table total calls usage --every day --time time --by customer --sum seconds');
+    await site.start();
+    await send('2026-01-09', '2026-01-10', '2026-01-31', '2026-02-09', '2026-02-10');
+    await expectFirstPeriod(90, 2);
+    expect(await bill('--from 2026-01-10 --to 2026-02-10 --first')).toEqual([[false, 90]]);
+
+    await site.switchTo(released);
+    await send('2026-02-08', '2026-03-09');
+    await site.switchTo(current);
+    await send('2026-02-07', '2026-01-11', '2026-03-10');
+    expect(await bill('--from 2026-02-10 --to 2026-03-10')).toEqual([
+      [false, 60],
+      [true, 90],
+    ]);
+    await run(site, 'log verify --views');
+
+    await run(site, 'fold rebuild 0.calls');
+    await untilPasses(() => expectFirstPeriod(180, 2));
+  },
+);
 
 test('a summary needs no review of the next invoice, even if that is read from it', async () => {
   await using site = await CallsSite.on('sqlite');
