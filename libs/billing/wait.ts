@@ -19,26 +19,34 @@ export interface TableWaitResult extends Unstored {
   readonly head: bigint | null;
 }
 
-/** Waits for queued events and for a rebuild, and then queries. `planWait` gets the response to a trial query. */
+interface WaitOptions {
+  readonly isStrict: boolean;
+  /** The caller reads the rows later, so the result may lack them. */
+  readonly skipsRows?: boolean;
+  /** Gets the response to a trial query, which reads no rows. */
+  readonly planWait: (trial: UsageResult['body']) => WaitPlan;
+}
+
+/** Waits for queued events and for a rebuild, and then queries. */
 export async function waitAndQuery(
   services: Services,
   name: TotalName,
   parameters: QueryParameters,
-  { isStrict, planWait }: { isStrict: boolean; planWait: (trial: UsageResult['body']) => WaitPlan },
+  { isStrict, skipsRows = false, planWait }: WaitOptions,
 ): Promise<{ result: UsageResult; unstored: TableWaitResult }> {
   const { fold } = services;
   // This first request finds mistakes before the wait, and resolves the bounds in the zones of the total.
-  let result = await fold.query(name, parameters, null);
+  let result = await fold.query(name, parameters, null, { skipsRows: true });
   for (;;) {
     const trial = result;
     const unstored = await waitForEvents(services, name.stream, planWait(trial.body));
     const waitForRebuild = fold.watchRebuild(name.stream);
     // An operator's rebuild may be the repair of a wrong total.
     if (isStrict) await waitForRebuild();
-    result = await fold.query(name, parameters, unstored.head);
+    result = await fold.query(name, parameters, unstored.head, { skipsRows });
     while (result.body.rebuilding) {
       await waitForRebuild();
-      result = await fold.query(name, parameters, unstored.head);
+      result = await fold.query(name, parameters, unstored.head, { skipsRows });
     }
     if (!hasSameScope(trial, result)) continue;
     const topic = parseStreamName(withoutPartition(name.stream));

@@ -6,7 +6,7 @@ import { anEvent, aTotal, field, TABLE, TableRig } from '@tidemark/fold/testing'
 import { asFault } from '@tidemark/kernel';
 import { type HttpResponse, json, listenPlainly } from '@tidemark/service-kit/plain';
 import type { FoldRules, Grouping, PeriodUnit, TotalRule } from '@tidemark/tables';
-import { encodePage, type Op } from '@tidemark/wire';
+import { encodePage, NO_ROWS_HEADER, type Op } from '@tidemark/wire';
 import { type Printed, printedBy } from './printed.ts';
 
 export function period(zone = 'UTC', every: PeriodUnit = 'day'): Grouping {
@@ -30,6 +30,8 @@ export class BillingSite {
   };
   /** Runs before each query, and may replace its response. */
   onQuery: (parameters: Record<string, string>) => Promise<HttpResponse | void> = async () => {};
+  /** The parameters of the queries that have read groups. */
+  readonly queriesWithRows: Record<string, string>[] = [];
   /** That of the next events. */
   arrival = '2025-12-15T00:00:00Z';
   /** Whether invoices and strict queries get `--ingest`. */
@@ -75,7 +77,9 @@ export class BillingSite {
   }
 
   async run(line: string | readonly string[]): Promise<Printed> {
-    const server = await listenPlainly({ host: '127.0.0.1', port: 0 }, ({ url = '' }) => this.#respond(url));
+    const server = await listenPlainly({ host: '127.0.0.1', port: 0 }, ({ url = '', headers }) =>
+      this.#respond(url, headers[NO_ROWS_HEADER.name] === NO_ROWS_HEADER.value),
+    );
     const words = typeof line === 'string' ? line.trim().split(' ') : line;
     const args = words.map((word) => (word === 'PLACE' ? this.folder : word));
     const services = ['--fold', server.url, '--relay', server.url];
@@ -89,9 +93,10 @@ export class BillingSite {
     rmSync(path.dirname(this.folder), { recursive: true });
   }
 
-  async #respond(url: string): Promise<HttpResponse> {
+  async #respond(url: string, skipsRows: boolean): Promise<HttpResponse> {
     const { pathname, searchParams } = new URL(url, 'http://127.0.0.1');
-    if (pathname.includes('/totals/')) return this.#query(path.basename(pathname), Object.fromEntries(searchParams));
+    if (pathname.includes('/totals/'))
+      return this.#query(path.basename(pathname), Object.fromEntries(searchParams), skipsRows);
     const body = pathname.endsWith('/watermark')
       ? await readWatermark(this.rig.views, TABLE)
       : Object.entries(this.relay).find(([end]) => pathname.endsWith(end))?.[1];
@@ -99,11 +104,12 @@ export class BillingSite {
     return json(JSON.stringify(body, (_, value: unknown) => (typeof value === 'bigint' ? String(value) : value)));
   }
 
-  async #query(name: string, parameters: Record<string, string>): Promise<HttpResponse> {
+  async #query(name: string, parameters: Record<string, string>, skipsRows: boolean): Promise<HttpResponse> {
+    if (!skipsRows) this.queriesWithRows.push(parameters);
     const replaced = await this.onQuery(parameters);
     if (replaced) return replaced;
     try {
-      return json((await this.rig.queries().run({ stream: TABLE, name, parameters })).text);
+      return json((await this.rig.queries().run({ stream: TABLE, name, parameters, skipsRows })).text);
     } catch (error) {
       const { code, message } = asFault(error);
       return { status: code === 'malformed' ? 400 : 404, body: message };
