@@ -1,4 +1,5 @@
 import { Fault } from '@tidemark/kernel';
+import { ManualTime } from '@tidemark/kernel/testing';
 import { Layouts } from '@tidemark/op-store';
 import { anOp, MemoryOpStore, someOps, writeLayout } from '@tidemark/op-store/testing';
 import { layoutName, partitionNames } from '@tidemark/wire';
@@ -194,4 +195,18 @@ describe('the rejects of a table', () => {
     await expect(eraseStream(options, TABLE, {})).rejects.toMatchObject({ outcome: 'not-done' });
     expect(steps).toEqual([]);
   });
+});
+
+test('ERA-2: a caller that disconnects while the relay waits for the queue erases nothing', async () => {
+  const { options, steps } = await openTable();
+  const time = new ManualTime();
+  let isGone = false;
+  const queued = async () => {
+    isGone = true;
+    return { pending: 0n, oldestMs: 0 };
+  };
+  const queue = { intake: { queued }, clock: time, sleeper: time };
+  const erasure = eraseStream({ ...options, queue }, TABLE, {}, { hasDisconnected: () => isGone });
+  await expect(erasure).rejects.toMatchObject({ code: 'deadline', outcome: 'not-done' });
+  expect(steps).toEqual([]);
 });

@@ -52,7 +52,7 @@ test('OPS-10: the head and the erasures of a stream come from the primary, unles
   await log.erase('s');
   const layouts = new Layouts(log);
   const standby = { opStore: new MemoryOpStore(), layouts, parts };
-  const streams = new StreamsController(log, { warn() {} }, null, parts, {} as never, layouts, standby);
+  const streams = new StreamsController(log, { warn() {} }, null, parts, {} as never, layouts, standby, {} as never);
   expect(await streams.head('s', {})).toMatchObject({ head: 2n, erased_through: 2n });
   expect(await streams.head('s', { stale: '1' })).toMatchObject({ head: 0n });
 });
