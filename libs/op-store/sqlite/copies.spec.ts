@@ -69,6 +69,29 @@ test.each([
   expect([await run(), await run()]).toEqual([true, false]);
 });
 
+test.each([
+  ['the backup API', (db: Database.Database, copy: string) => db.backup(copy)],
+  ['VACUUM INTO', (db: Database.Database, copy: string) => db.exec(`VACUUM INTO '${copy}'`)],
+])('LIF-12: a copy of a running log by %s that is put back after its stop begins one timeline', async (_, copyTo) => {
+  const { opStore, close } = await scratch.openWithThread();
+  await opStore.append('s', someOps(3, 'kept'));
+  const db = new Database(scratch.file, { readonly: true });
+  await copyTo(db, `${scratch.file}.copy`);
+  db.close();
+  await opStore.append('s', someOps(5, 'lost'));
+  await close();
+  copyFileSync(`${scratch.file}.copy`, scratch.file);
+  expect([await run(), await run()]).toEqual([true, false]);
+});
+
+test('processes that share the log begin no timeline, in whichever order they stop', async () => {
+  const [first, second] = [await scratch.openWithThread(), await scratch.openWithThread()];
+  await first.close();
+  expect(await run()).toBe(false);
+  await second.close();
+  expect([await run(), startFiles().length]).toEqual([false, 1]);
+});
+
 test('a copy that was written over the file begins no second timeline after an earlier release began one', async () => {
   await run();
   await overwrite();
