@@ -123,14 +123,13 @@ async function supervise(
   await holdFolder(folderOf(env));
   const supervisor = new Supervisor(call.host, env);
   const ended = Promise.race([stopRequested(call, supervisor), supervisor.failed]);
-  const started = Promise.all(
-    services.map((service) => supervisor.start(service, apps, path.join(folderOf(env), 'logs'))),
-  );
+  const logs = path.join(folderOf(env), 'logs');
   let code: number = EXIT.ok;
   try {
     const isReady = await withProgress(
       (report) => {
         report('starting the services');
+        const started = Promise.all(services.map((service) => supervisor.start(service, apps, logs, report)));
         return Promise.race([started, ended]);
       },
       call.json ? process.stderr : process.stdout,
