@@ -24,7 +24,7 @@ beforeAll(async () => {
         limit_req zone=callers burst=10 nodelay;
         limit_req_status 429;
         proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;
-        location /bare/ { proxy_set_header X-Forwarded-For ""; proxy_pass ${site.urls.relay}/; }
+        location /bare/ { proxy_http_version 1.0; proxy_set_header X-Forwarded-For ""; proxy_pass ${site.urls.relay}/; }
         ${NAMES.map((name) => `location /${name}/ { proxy_pass ${site.urls[name]}/; }`).join('\n')}
       }`,
   );
@@ -50,7 +50,7 @@ test.each([
 });
 
 // This comes last, because the refusal leaves a warning. It repeats its requests until the rate limit lets them pass.
-test('SEC-1: a service without authentication refuses an nginx that names no client', async () => {
+test('SEC-1: a service without authentication refuses an nginx that uses HTTP/1.0 and names no client', async () => {
   if (gateway.kind === 'absent') return skipped('a bare nginx', gateway.reason);
   const { endpoint } = gateway;
   const statusOf = async (route: string) => (await fetch(`${endpoint}/${route}`)).status;
