@@ -11,7 +11,7 @@ export interface ErasureQueue {
 /** This is below the usual timeouts of proxies. */
 const WAIT_MS_MAX = 10_000;
 
-/** Waits until the events that the tenant had queued are ops, which an erasure takes. Otherwise throws `unavailable`. */
+/** Waits until the tenant's queued events are ops, which an erasure takes. Otherwise throws `unavailable`. */
 export async function awaitQueuedEvents({ intake, clock, sleeper }: ErasureQueue, tenant: string): Promise<void> {
   const abort = new AbortController();
   const wait = waitForQueued({ clock, sleeper, read: () => intake.queued(tenant), signal: abort.signal });

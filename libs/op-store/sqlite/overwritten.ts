@@ -1,7 +1,7 @@
 /**
- * A copy that is written over a log keeps that file's time of birth. So each start and each clean stop notes its time in
- * the log, and then in the name of an empty file beside it. Copying removes no files, so a later time in a name proves a
- * copy (LIF-12).
+ * A copy that is written over a log keeps that file's time of birth. So each start and each clean stop notes its time
+ * in the log, and then in the name of an empty file beside it. Copying removes no files, so a later time in a name
+ * proves a copy (LIF-12).
  */
 import { readdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
@@ -10,7 +10,10 @@ import { highest } from '@tidemark/kernel';
 import { baseOf, markAsCopy } from './lifetime.ts';
 import { fittedTo } from './raised-format.ts';
 
-/** Marks the log as a copy if it has missed a start or stop, and notes this one. Call it before `recogniseCopiedFile`. */
+/**
+ * Marks the log as a copy if it has missed a start or a stop, and notes this one. At a start, call it before
+ * `recogniseCopiedFile`.
+ */
 export function recogniseOverwrittenFile(handle: Handle, nowMs: number): void {
   const prefix = `${realpathSync(handle.name)}-start-`;
   let isCopy = false;
