@@ -35,7 +35,7 @@ async function erase(path = STREAM) {
 test.each([
   ['a DELETE without head', () => erase(), 3],
   ['the client', () => connectRelay({ url: relay.url }).erase(STREAM), 3n],
-])('ERA-5: %s erases an event that was still queued', async (_, order, erased) => {
+])('ERA-7: %s erases an event that was still queued', async (_, order, erased) => {
   const { intake, queued } = await startWithQueuedEvent();
   let hasEnded = false;
   const erasure = order().finally(() => (hasEnded = true));
@@ -47,7 +47,7 @@ test.each([
   expect(result).toMatchObject({ erased, head: erased });
 });
 
-test('ERA-5: a DELETE erases nothing if the queue takes over 10 seconds, unless it has a head', async () => {
+test('ERA-7: a DELETE erases nothing if the queue takes over 10 seconds, unless it has a head', async () => {
   const time = new ManualTime();
   const { queued } = await startWithQueuedEvent({ time });
   let hasEnded = false;
@@ -62,7 +62,7 @@ test('ERA-5: a DELETE erases nothing if the queue takes over 10 seconds, unless 
   expect(await erase(`${STREAM}?head=2`)).toMatchObject({ status: 200, erased: 2 });
 });
 
-test('ERA-5: a DELETE erases nothing if the queue cannot be read, and names no address', async () => {
+test('ERA-7: a DELETE erases nothing if the queue cannot be read, and names no address', async () => {
   const { queued } = await startWithQueuedEvent();
   queued.mockRejectedValue(new Fault('unavailable', 'no connection to broker.internal'));
   const error = expect.stringMatching(/^not erased: the queue of tenant 0 cannot be read; try .*\?head=$/);
