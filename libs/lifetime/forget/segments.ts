@@ -136,12 +136,7 @@ export async function removeIfOutdated(options: LifetimeOptions, stream: string,
 }
 
 async function lacksStandIns(options: LifetimeOptions, stream: string, draft: SegmentDraft): Promise<boolean> {
-  const drafted = new Map(
-    draft
-      .lines()
-      .map(opIn)
-      .map(({ seq, op }) => [seq, op]),
-  );
+  const drafted = new Map(Array.from(draft.lines().map(opIn), ({ seq, op }) => [seq, op]));
   const log = wholeLog(options);
   for (let at = draft.after; at < draft.last;) {
     const page = await log.readAhead(stream, at, PAGE_OPS);
@@ -155,7 +150,7 @@ async function lacksStandIns(options: LifetimeOptions, stream: string, draft: Se
 }
 
 /**
- * Does the same for the files that the log does not list. They are from a crash, from a segment that was written again,
+ * Gives the stand-ins to the files that the log does not list. They are from a crash, from a segment that was written again,
  * or from before a restore, and then have the ops at other seqs. Returns those that cannot be read, or else false like
  * `rewriteSegments`.
  */
@@ -169,15 +164,14 @@ export async function rewriteOtherFiles(
   if (archive === null) return [];
   // An interrupted request may have stored a file just after an erasure.
   await purgeAgain(options, archive, stream);
-  const names = await filesOf(archive, stream);
+  const files = await filesOf(archive, stream);
   const listed = new Set((await listedFiles(options, archive, stream)).segments.map((one) => fileOf(stream, one)));
   // Otherwise one of the files may be about to be listed.
   if (!isCurrent(noted, await lifetime.stream(stream))) return false;
   const byId = new Map(ops.values().map((op) => [op.opId, op]));
   const unreadable: string[] = [];
-  for (const { name, after, last } of names.filter(
-    (file) => !listed.has(file.name) && file.last > goneThrough(noted),
-  )) {
+  for (const { name, after, last } of files) {
+    if (listed.has(name) || last <= goneThrough(noted)) continue;
     if (!name.endsWith('.gz')) {
       // An interrupted write has left it.
       await archive.remove(name);

@@ -249,12 +249,11 @@ const restoreCases: readonly LifetimeCase[] = [
       await forget(rig, 's', [2, 6, 13]);
       await forget(rig, 's', [4]);
       const restored = await restore(rig, copy);
-      expect(await restored.ids()).toEqual(idsOf(10));
+      expect([await restored.ids(), await restored.findings()]).toEqual([idsOf(10), []]);
       expect((await recoverAll(restored)).appended).toBe(6);
       expect([await restored.findings(), (await restored.retain(ARCHIVE)).problems]).toEqual([[], []]);
-      // The backup has brought back the row of op 6. Op 14 now has another seq than in its first file.
+      // Op 14 now has another seq than in its first file.
       const entry = { seq: (await restored.log.seqOf('s', 'op-14'))!, opId: 'op-14' };
-      await forget(restored, 's', [6]);
       await forgetOps(restored.parts, 's', [{ ...entry, standIn: STAND_IN, values: [0], renames: true }]);
       await expectForgotten(restored, 's', [2, 4, 6, 13, 14], idsOf(16));
     },
