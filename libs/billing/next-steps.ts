@@ -49,7 +49,7 @@ export function listFollowUps(warning: Warning, origin: Origin): string[] {
   if (warning.cause === 'unreadable')
     return ['to bill them, import them corrected and with new ids, and then void the originals as their list says'];
   if (!isRecoverable(warning)) return [];
-  const importing = `import the printed records before you accept them: ${formatImportCommand(origin)}`;
+  const importing = `import the printed records before you let an invoice pass without them: ${formatImportCommand(origin)}`;
   if (origin.invoices !== undefined) return [importing];
   return ['if invoices have accepted some of them, print them with --invoices and their folder', importing];
 }
