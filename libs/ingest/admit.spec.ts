@@ -203,6 +203,11 @@ test('ING-9: the fields that repeats may change are listed, for the dry run of a
   expect(list({}, fixedTables({ 0: [table] })).body).toMatchObject({ tables: [{ ignore_in_repeats: ['sent_at'] }] });
 });
 
+test.each(['off', 'name_taken'] as const)('ING-9: the entity is listed, and that rejects are %s', (rejects) => {
+  const table = { ...openTable('calls'), entity: memberField('trip'), rejects };
+  expect(list({}, fixedTables({ 0: [table] })).body.tables).toMatchObject([{ entity: 'trip', keep_rejects: false }]);
+});
+
 test('ING-9, SEC-1: only the tables that the caller may insert into are listed', () => {
   expect(names({ sender: { roles: [], claims: {} } })).toEqual(['open']);
   expect(names({ sender: { roles: ['w'], claims: {} } })).toEqual(['closed', 'open']);
