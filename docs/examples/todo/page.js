@@ -3,12 +3,12 @@ import { user } from './session.js';
 const form = document.querySelector('#add');
 const list = document.querySelector('#items');
 const status = document.querySelector('#status');
+const editProblem = document.querySelector('#error');
 const template = document.querySelector('#item');
 const rows = new Map();
 /** What is typed but not saved, by id: its `text`, and the title `before` it. Other fields show what the list holds. */
 const drafts = new Map();
 let view;
-let editProblem = null;
 
 document.querySelector('#user').textContent = `of ${user}`;
 try {
@@ -51,7 +51,7 @@ function draw() {
     if (list.children[place] !== row) list.insertBefore(row, list.children[place] ?? null);
     fill(row, view.items.get(id), drafts.get(id));
   });
-  status.textContent = editProblem ?? view.problem ?? describeProgress();
+  status.textContent = view.problem ?? describeProgress();
 }
 
 function describeProgress() {
@@ -61,11 +61,12 @@ function describeProgress() {
 
 /** An edit throws if it cannot be kept, as when the storage is full. What was typed then stays. */
 function edit(change) {
-  editProblem = null;
+  editProblem.textContent = '';
   try {
     change();
   } catch (error) {
-    editProblem = `Your last change was not made: ${error.message}`;
+    const reason = error.name === 'QuotaExceededError' ? "the browser's storage for this page is full" : error.message;
+    editProblem.textContent = `Your last change was not made: ${reason}`;
   }
   draw();
 }
@@ -82,8 +83,11 @@ function saveTitle(id) {
     const { text, before } = drafts.get(id);
     const title = text.trim();
     // To write an unchanged title would undo what another device has made of it meanwhile.
-    const isEdit = title !== before.trim() || !view.items.has(id);
-    if (title !== '' && isEdit) view.set(id, 'title', title);
+    const isEdit = title !== before.trim();
+    const isDeleted = !view.items.has(id);
+    // A deletion has hidden the tick too, but the row still shows it.
+    if (title !== '' && isDeleted) view.set(id, 'done', rows.get(id).querySelector('input').checked);
+    if (title !== '' && (isEdit || isDeleted)) view.set(id, 'title', title);
     drafts.delete(id);
   });
 }
@@ -113,7 +117,7 @@ function newRow(id) {
   };
   cross.onclick = ({ detail }) => {
     // The second half of a double click lands on the row that has moved up.
-    if (detail > 1) return;
+    if (detail === 2) return;
     drafts.delete(id);
     cross.focus();
     edit(() => view.remove(id));
@@ -128,7 +132,7 @@ function fill(row, item, draft) {
   const text = draft?.text ?? item.title;
   deletion.hidden = item !== undefined;
   done.disabled = item === undefined;
-  done.checked = item?.done === true;
+  if (item !== undefined) done.checked = item.done === true;
   done.ariaLabel = text;
   cross.ariaLabel = `Delete ${text}`;
   if (title.value !== text) title.value = text;

@@ -460,7 +460,7 @@ gatewayTest('ops that 0.12.0 left are pushed, and a refused one is reported once
   });
   await page.goto(`${origin}/?user=ben`);
   await isSaved(page);
-  expect(alerts).toEqual([expect.stringContaining('This cannot be saved: Half')]);
+  expect(alerts).toEqual([expect.stringMatching(/^A change cannot be saved: .+\n\nHalf/)]);
   expect([await titlesOn(page), await titlesInLog('ben')]).toEqual([['Left behind'], ['Left behind']]);
 });
 

@@ -280,6 +280,34 @@ describe('with the cursor left in a title', () => {
     expect(await titlesOn(here)).toEqual(['Oil', 'Rye']);
   });
 
+  pairTest('a series of clicks loses only its second', async (here) => {
+    for (const title of ['Oil', 'Rye', 'Salt', 'Yeast']) await write(here, title);
+    await here.hover(box('Delete Tea'));
+    for (const clickCount of [1, 2, 3, 4, 5]) {
+      await here.mouse.down({ clickCount });
+      await here.mouse.up({ clickCount });
+    }
+    expect(await titlesOn(here)).toEqual(['Yeast']);
+  });
+
+  pairTest('a tap beside the checkbox or the cross counts', async (here) => {
+    const hits = `['li input', 'li button'].flatMap((selector) => {
+      const { x, y, width, height } = document.querySelector(selector).getBoundingClientRect();
+      return [-20, 20].map((by) => document.elementFromPoint(x + width / 2 + by, y + height / 2 + by).type);
+    })`;
+    expect(await here.evaluate(hits)).toEqual(['checkbox', 'checkbox', 'button', 'button']);
+  });
+
+  pairTest('a checked item comes back checked', async (here, there) => {
+    await here.click(box('Tea'));
+    await there.waitForSelector(`${box('Tea')}:checked`);
+    await here.fill(TITLE, 'Green tea');
+    await there.click(box('Delete Tea'));
+    await here.waitForSelector('text=deleted elsewhere');
+    await here.keyboard.press('Enter');
+    for (const page of [here, there]) await page.waitForSelector(`${box('Green tea')}:checked`);
+  });
+
   pairTest('a full storage undoes a tick, and keeps the typed texts', async (here) => {
     await untilPasses(async () =>
       expect(await here.evaluate('Object.keys(localStorage).join()')).not.toMatch('pushed'),
@@ -288,7 +316,9 @@ describe('with the cursor left in a title', () => {
     await here.click(box('Tea'));
     await write(here, 'Oil');
     await rename(here, 'Green tea');
-    await here.waitForSelector('text=Your last change was not made');
+    await here.waitForSelector("text=Your last change was not made: the browser's storage for this page is full");
+    expect(await here.textContent('#status')).toBe('Press Enter to save');
+    await here.screenshot({ path: path.join(root, 'dist/screenshots/todo-full.png') });
     expect(await here.evaluate(`document.querySelector('li input').checked`)).toBe(false);
     expect([await here.inputValue('#add input'), await titlesOn(here)]).toEqual(['Oil', ['Green tea']]);
   });

@@ -67,7 +67,7 @@ export interface Page {
   click(selector: string, options?: { readonly force: true }): Promise<void>;
   dblclick(selector: string): Promise<void>;
   hover(selector: string, options?: { readonly position: { x: number; y: number } }): Promise<void>;
-  readonly mouse: { down(): Promise<void>; up(): Promise<void> };
+  readonly mouse: Record<'down' | 'up', (options?: { readonly clickCount: number }) => Promise<void>>;
   inputValue(selector: string): Promise<string>;
   fill(selector: string, text: string): Promise<void>;
   selectOption(selector: string, label: string): Promise<unknown>;
