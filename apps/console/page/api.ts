@@ -15,11 +15,14 @@ export type Read<T> = Parsed<T, bigint, bigint>;
 export class Refusal extends Error {
   readonly status: number;
   readonly outcome: string;
+  /** The response has taken too long, so the server may well be running. */
+  readonly isTimeout: boolean;
 
-  constructor(message: string, status: number, outcome: string) {
+  constructor(message: string, status: number, outcome: string, isTimeout = status === 504) {
     super(message);
     this.status = status;
     this.outcome = outcome;
+    this.isTimeout = isTimeout;
   }
 }
 
@@ -49,7 +52,7 @@ export const outages = new Map<Server, Refusal>();
 const PROBE = '/v1/caller';
 const PROBE_EVERY_MS = 2000;
 
-const isOutage = ({ status }: Refusal): boolean => status === 0 || status === 502;
+const isOutage = ({ status }: Refusal): boolean => [0, 502, 504].includes(status);
 
 /**
  * Calls a public route of a service once. Every integer of the response is a bigint, and `warning` is its
@@ -94,11 +97,11 @@ async function send<Body>(
 ): Promise<Exchanged<Body>> {
   const token = sessionStorage.getItem(TOKEN_KEY);
   const headers = { 'tidemark-console': '1', ...(token && { authorization: `Bearer ${token}` }) };
+  const signal = AbortSignal.timeout(30_000);
   const lost = (): never => {
-    throw new Refusal('the console does not respond', 0, 'unknown');
+    throw new Refusal('the console does not respond', 0, 'unknown', signal.aborted);
   };
   const url = withQuery(`api/${service}`, { path: place, tenant: sent.tenant });
-  const signal = AbortSignal.timeout(30_000);
   const response = await fetch(url, { method, headers, body: sent.body ?? null, signal }).catch(lost);
   const text = await response.text().catch(lost);
   const body = parseJson(text) as { error?: string; status?: string; checks?: object } | undefined;
@@ -118,6 +121,17 @@ export interface Page<Item> {
   readonly next: string | null;
   /** Why a filter has found nothing, or what is doubtful about a total. */
   readonly warning?: string | null;
+  /** What a read with `failed=skip` has passed. */
+  readonly failed?: readonly Skipped[] | undefined;
+}
+
+/** An event that the state of `key` lacks. If `key` is null, any state may lack it. */
+export interface Skipped {
+  readonly key: string | null;
+  /** Only the states of this partition key may lack it. */
+  readonly partition_key?: string;
+  readonly event: string | null;
+  readonly reason: string;
 }
 
 export interface List<Item> {
@@ -139,12 +153,13 @@ export function list<Item>(
     async page(after, limit) {
       const url = withQuery(place, { ...query, after, limit });
       const { body, warning } = await exchange<Record<string, unknown>>('GET', service, url);
-      return { items: body[member] as Read<Item>[], next: body.next === null ? null : String(body.next), warning };
+      const next = body.next === null ? null : String(body.next);
+      return { items: body[member] as Read<Item>[], next, warning, failed: body.failed as Skipped[] | undefined };
     },
   };
 }
 
-const PAGES_MAX = 10;
+export const PAGES_MAX = 10;
 
 /** The whole list, or its first PAGES_MAX pages. */
 export async function whole<Item>(source: List<Item>, after: string | null = null): Promise<Page<Item>> {
@@ -163,29 +178,41 @@ const PAGE_ITEMS_MAX = 1000;
 /** `read` is the number of items that were looked at. */
 export type Found<Item> = Page<Item> & { readonly read: number };
 
-/** The next `rowsMax` items that match, from at most PAGES_MAX pages. */
+interface SearchOptions<Item> {
+  readonly rowsMax?: number;
+  readonly pagesMax?: number;
+  readonly signal?: AbortSignal;
+  /** Gets what has been found so far, before each further page. */
+  readonly report?: (soFar: Found<Item>) => void;
+}
+
+/** The next `rowsMax` items that match, from at most `pagesMax` pages. */
 export async function search<Item>(
   source: List<Item>,
   after: string | null,
   matches: ((item: Item) => boolean) | null,
-  rowsMax = 50,
+  { rowsMax = 50, pagesMax = PAGES_MAX, signal, report }: SearchOptions<Item> = {},
 ): Promise<Found<Item>> {
   const items: Item[] = [];
   let [next, read] = [after, 0];
   let warning: string | null = null;
-  for (let pages = 0; pages === 0 || (next !== null && pages < PAGES_MAX); pages++) {
+  const failed: Skipped[] = [];
+  for (let pages = 0; pages === 0 || (next !== null && pages < pagesMax); pages++) {
+    signal?.throwIfAborted();
+    if (pages > 0) report?.({ items: [...items], next, read, warning, failed });
     // Reading one more than is shown tells whether the list continues.
     const missing = matches === null ? Math.max(1, rowsMax + 1 - items.length) : Infinity;
     const page = await source.page(next, Math.min(missing, PAGE_ITEMS_MAX));
     warning ??= page.warning ?? null;
+    failed.push(...(page.failed ?? []));
     for (const item of page.items) {
       // The parked ops of several partitions can have one seq.
       if (items.length >= rowsMax && source.key(item) !== source.key(items.at(-1)!))
-        return { items, next: source.key(items.at(-1)!), read, warning };
+        return { items, next: source.key(items.at(-1)!), read, warning, failed };
       read++;
       if (matches?.(item) ?? true) items.push(item);
     }
     next = page.next;
   }
-  return { items, next, read, warning };
+  return { items, next, read, warning, failed };
 }

@@ -1,8 +1,10 @@
 import { compare, decimalOf } from './decimal.ts';
-import { jsonText, membersOf, typeOf } from './text.ts';
+import { membersOf, plainText, typeOf } from './text.ts';
 
 /** The names that lead to a member, from the outside in. */
 export type Member = readonly string[];
+
+export type Field = readonly [member: Member, value: unknown];
 
 export const COLUMNS_MAX = 30;
 
@@ -25,6 +27,13 @@ export const valueAt = (record: unknown, member: Member): unknown =>
 /** Returns the JSON pointer by which a filter names the member. */
 export const pointerOf = (member: Member): string =>
   member.map((name) => `/${name.replaceAll('~', '~0').replaceAll('/', '~1')}`).join('');
+
+/** Lists the strings, numbers and booleans outside of arrays, which a filter can compare exactly. */
+export function listFields(value: unknown, member: Member): Field[] {
+  const type = typeOf(value);
+  if (type === 'object') return membersOf(value).flatMap(([name, inner]) => listFields(inner, [...member, name]));
+  return type === 'array' || type === 'null' ? [] : [[member, value]];
+}
 
 /**
  * The members of the records, in the order in which they first occur. A member that is always an object is replaced by
@@ -56,7 +65,7 @@ const words = new Intl.Collator('en', { numeric: true });
 export function sorted<Row>(rows: readonly Row[], valueOf: (row: Row) => unknown, sign: 1 | -1): Row[] {
   const keyed = rows.map((row) => {
     const value = valueOf(row) ?? null;
-    const text = typeof value === 'string' ? value : jsonText(value);
+    const text = plainText(value);
     const number = decimalOf(text);
     return { row, text, number, rank: value === null ? 2 : number === null ? 1 : 0 };
   });

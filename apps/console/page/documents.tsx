@@ -1,26 +1,22 @@
 import { useEffect, useMemo, useState } from 'preact/hooks';
+import { withoutPartition } from '@tidemark/wire/partitions';
 import type { Kinds } from '@tidemark/wire/responses';
-import { type Found, type List, type Refusal, exchange, get, path, search } from './api.ts';
+import { type Found, type Refusal, get, path } from './api.ts';
 import { type Member, columnsOf, pointerOf, recordOf, sorted, valueAt } from './columns.ts';
-import { Failures, FailureTable, idText, searchFailures } from './failures.tsx';
-import { readSort, Search, SortHeader } from './filters.tsx';
-import { type Document, documentsOf, stampOf, useDocuments } from './folded.ts';
-import { Json } from './json.tsx';
-import { topicOf } from './names.ts';
+import { findDocuments, opsOfKeyUrl, READ_AT_ONCE, type Searched, type Wanted } from './document-search.ts';
+import { Failures, FailureTable, idText, ListDoubt } from './failures.tsx';
+import { filtered, readSort, Search, SortHeader } from './filters.tsx';
+import { type Document, lastSeqOf, stampOf, useDocuments } from './folded.ts';
+import { opsBetween } from './log.ts';
+import { isRecords } from './names.ts';
 import { firstRow, Pager } from './pager.tsx';
-import { kindsOf, useProjections } from './projections.tsx';
-import { route, useChanging, useLoad } from './state.ts';
+import { failedOf, kindsOf, projectionOf, useProjections } from './projections.tsx';
+import { isSettled, route, useChanging, useLoad } from './state.ts';
 import { count, counted, jsonText, membersOf, typeOf, visible } from './text.ts';
-import { Card, type Column, Link, Loaded, Table, Text, Warning } from './widgets.tsx';
+import { Card, Link, Loaded, Text, Time, Warning } from './widgets.tsx';
 
 const ROWS = 50;
-/** A list up to this size is read whole, so that it can be counted and sorted. */
-const READ_AT_ONCE = 1000;
 const CELL_CHARS = 80;
-
-type Matches = ((document: Document) => boolean) | null;
-/** `failures` has the matching keys of a projection that have no document because they have failed. */
-type Searched = Found<Document> & { readonly failures?: readonly Document[] };
 
 export function Documents({ stream, chosen }: { stream: string; chosen: string | undefined }) {
   const listed = useChanging(
@@ -30,8 +26,10 @@ export function Documents({ stream, chosen }: { stream: string; chosen: string |
   const states = useProjections(stream);
   const projections = kindsOf(states);
   const kinds = listed.value ? [...listed.value.kinds, ...projections] : [];
-  const kindUrl = (kind: string) => path`#/streams/${stream}/documents/${kind}`;
-  const first = kinds.find((kind) => kind === topicOf(stream)?.table) ?? kinds[0];
+  // States cannot be read from a single partition.
+  const kindUrl = (kind: string) =>
+    path`#/streams/${projections.includes(kind) ? withoutPartition(stream) : stream}/documents/${kind}`;
+  const first = kinds.find((kind) => isRecords(stream, kind)) ?? kinds[0];
   // The address that is shared must name the kind.
   if (chosen === undefined && first !== undefined) location.replace(kindUrl(first));
   if (chosen === undefined)
@@ -56,57 +54,43 @@ export function Documents({ stream, chosen }: { stream: string; chosen: string |
         ))}
       </nav>
       <Failures stream={stream} states={states.value} kind={chosen} />
-      <Kind key={chosen} stream={stream} kind={chosen} skipsFailed={projections.includes(chosen)} />
+      {isSettled(states) && (
+        <Kind key={chosen} stream={stream} kind={chosen} failed={failedOf(projectionOf(states, chosen))} />
+      )}
     </>
   );
 }
 
-/** A text that begins with a brace is a filter, which the fold-worker applies. Any other is searched for here. */
-function Kind({ stream, kind, skipsFailed }: { stream: string; kind: string; skipsFailed: boolean }) {
+function Kind(props: Pick<Wanted, 'stream' | 'kind' | 'failed'>) {
+  const { stream, kind } = props;
   const { query } = route();
-  const [text, after] = [(query.get('q') ?? '').trim(), query.get('after')];
-  const isFilter = text.startsWith('{');
-  // Failed keys are skipped only while the page shows them.
-  const failed = skipsFailed ? 'skip' : null;
-  const source = documentsOf(stream, kind, { where: isFilter ? text : null, failed });
-  const wanted = isFilter ? '' : text.toLowerCase();
-  const matches: Matches =
-    wanted === '' ? null : ({ id, fields }) => `${id}\n${jsonText(fields)}`.toLowerCase().includes(wanted);
-  const key = jsonText([text, after, failed]);
-  const load = async (): Promise<Searched> => {
-    const searching = search(source, after, matches, READ_AT_ONCE);
-    if (matches === null) return searching;
-    // A search reads only so far, but the document with just this id comes first in a list of any length.
-    const [part, exact] = await Promise.all([searching, fetchIfExists(stream, kind, text)]);
-    const others = part.items.filter(({ id }) => id !== exact?.id);
-    const failures = skipsFailed ? await searchFailures(stream, kind, wanted) : [];
-    return { ...part, items: exact && after === null ? [exact, ...others] : others, failures };
-  };
+  const [text, after] = [query.get('q') ?? '', query.get('after')];
+  const wanted = { stream, kind, failed: props.failed, text, after, mayBeKey: query.get('anywhere') !== text };
+  const key = jsonText(wanted);
+  const [progress, setProgress] = useState<{ key: string; soFar: Searched } | null>(null);
+  const load = (signal: AbortSignal) => findDocuments(wanted, signal, (soFar) => setProgress({ key, soFar }));
   const found = useDocuments(stream, load, key);
+  // A search that is repeated keeps its last result on the page.
+  const soFar = !isSettled(found) && progress?.key === key ? progress.soFar : undefined;
   const documentUrl = (id: string) => path`#/streams/${stream}/documents/${kind}/${id}`;
   return (
     <>
       <Search label='Search, or filter: {"paid":true}' />
       <Card>
-        <Loaded of={found}>
+        <Loaded of={soFar ? { value: soFar } : found}>
           {(value) => (
             <>
-              <header>
-                <Count key={key} found={value} source={source} matches={matches} isNarrowed={text !== ''} />
-                {!isWhole(value) && <span class="muted">To sort, filter down to {count(READ_AT_ONCE)} or fewer.</span>}
-              </header>
+              {soFar ? <Progress of={soFar} /> : <Header key={key} found={value} wanted={wanted} />}
               <Warning of={value.warning} />
+              <ListDoubt of={value.failed ?? []} />
               {value.failures?.[0] && (
                 <>
                   <p class="notice bad">These matching keys have failed, so they have no document.</p>
                   <FailureTable stream={stream} failures={value.failures} />
                 </>
               )}
-              {value.items.length > 0 ? (
-                <Grid found={value} placeOf={documentUrl} />
-              ) : (
-                <Nothing found={value} isSearch={matches !== null} />
-              )}
+              {value.items.length > 0 && <Grid found={value} log={logOf(value, wanted)} placeOf={documentUrl} />}
+              {value.items.length === 0 && !soFar && <Nothing found={value} />}
             </>
           )}
         </Loaded>
@@ -116,24 +100,56 @@ function Kind({ stream, kind, skipsFailed }: { stream: string; kind: string; ski
   );
 }
 
-const fetchIfExists = (stream: string, kind: string, id: string): Promise<Document | null> =>
-  get<Document>('fold-worker', path`/v1/streams/${stream}/documents/${kind}/${id}`).catch((refusal: Refusal) =>
-    // A text that is too long for an id gets a 400, and a failed key a 409.
-    [400, 404, 409].includes(refusal.status) ? null : Promise.reject(refusal),
+/** The fold-worker does not tell how many documents a filter has passed. */
+function Progress({ of: { items, next, read, matches } }: { of: Searched }) {
+  const where = matches === null ? `up to the id ${next}` : `in ${counted(read, 'document')}`;
+  return (
+    <header>
+      <h2 aria-busy="true" data-fact="Count">
+        <Text of={`Searching: ${count(items.length)} found ${where}`} />
+      </h2>
+    </header>
   );
+}
+
+function Header({ found, wanted }: { found: Searched; wanted: Wanted }) {
+  const { stream, text } = wanted;
+  const matching = text.trim() === '' ? 'document' : 'matching document';
+  const inLog = opsOfKeyUrl(found.items[0]?.stream ?? stream, text);
+  return (
+    <header>
+      <Count found={found} noun={found.isOfKey ? 'event' : matching} />
+      <span class="muted">
+        {logOf(found, wanted) !== null && !readSort().column && 'In the order of the log. '}
+        {!isWhole(found) && !found.isOfKey && `To sort, filter down to ${count(READ_AT_ONCE)} or fewer.`}
+        {!isWhole(found) && found.isOfKey && (
+          <>
+            These are in the order of their ids. The <a href={inLog}>ops</a> have that of the log.{' '}
+          </>
+        )}
+        {found.isOfKey && <a href={filtered({ anywhere: text })}>Search other keys too</a>}
+      </span>
+    </header>
+  );
+}
+
+/** The stream that has all events of a key or a filter, so that their seqs give their order. Otherwise null. */
+function logOf(found: Searched, { stream, kind, text }: Wanted): string | null {
+  if (text.trim() === '' || found.matches !== null || !isRecords(stream, kind) || !isWhole(found)) return null;
+  const holders = new Set(found.items.map((record) => record.stream ?? stream));
+  return holders.size === 1 && found.items.every(({ versions }) => 'body' in versions) ? [...holders][0]! : null;
+}
 
 const isWhole = ({ next }: Found<Document>): boolean => next === null && !route().query.has('after');
 
 /** Exact only if the list was read from its start to its end. */
-function Count(props: { found: Found<Document>; source: List<Document>; matches: Matches; isNarrowed: boolean }) {
-  const { found, source, matches, isNarrowed } = props;
+function Count({ found, noun }: { found: Searched; noun: string }) {
   const [isCounting, setCounting] = useState(false);
   const [counting, setProgress] = useState('');
-  const noun = isNarrowed ? 'matching document' : 'document';
   useEffect(() => {
     if (!isCounting) return;
     const stop = new AbortController();
-    countAll(source, matches, stop.signal, (soFar) => setProgress(`Counting: ${count(soFar)} so far`))
+    countAll(found, stop.signal, (soFar) => setProgress(`Counting: ${count(soFar)} so far`))
       .then(
         (all) => setProgress(`${counted(all, noun)} at ${new Date().toLocaleTimeString('en-GB')}`),
         ({ message }: Refusal) => setProgress(`Not counted: ${message}`),
@@ -158,8 +174,7 @@ function Count(props: { found: Found<Document>; source: List<Document>; matches:
 }
 
 async function countAll(
-  source: List<Document>,
-  matches: Matches,
+  { source, matches }: Searched,
   signal: AbortSignal,
   report: (soFar: number) => void,
 ): Promise<number> {
@@ -174,10 +189,10 @@ async function countAll(
   return all;
 }
 
-function Nothing({ found: { warning, next, read, failures }, isSearch }: { found: Searched; isSearch: boolean }) {
+function Nothing({ found: { warning, next, read, failures, matches } }: { found: Searched }) {
   if (warning || failures?.length) return null;
   if (next !== null) return <p class="empty">Nothing so far. The rest of the list has not been read.</p>;
-  if (!isSearch) return <p class="empty">No such documents.</p>;
+  if (matches === null) return <p class="empty">No such documents.</p>;
   return (
     <p class="empty">
       This text is not in the {counted(read, 'document')} searched. To compare a field, write a filter such as{' '}
@@ -186,15 +201,21 @@ function Nothing({ found: { warning, next, read, failures }, isSearch }: { found
   );
 }
 
-function Grid({ found, placeOf: documentUrl }: { found: Found<Document>; placeOf: (id: string) => string }) {
+/** With `log`, the documents are events of that stream, and are shown in its order. */
+function Grid(props: { found: Found<Document>; log: string | null; placeOf: (id: string) => string }) {
+  const { found, log, placeOf: documentUrl } = props;
   const { members, omitted } = useMemo(() => columnsOf(found.items.map(({ fields }) => recordOf(fields))), [found]);
   const cellOf = ({ fields }: Document, member: Member) => valueAt(recordOf(fields), member);
   // To sort a part of the list would show a wrong first row.
-  const sort = isWhole(found) ? readSort() : null;
+  const sort = isWhole(found) ? readSort(log === null ? '' : 'seq') : null;
   const sortedBy = members.find((member) => pointerOf(member) === sort?.column);
-  const ofSorted = (document: Document) => (sortedBy ? cellOf(document, sortedBy) : document.id);
-  const all = sort && (sortedBy || sort.column === 'id') ? sorted(found.items, ofSorted, sort.sign) : found.items;
+  const all = useMemo(() => {
+    if (sort?.column === 'id') return sorted(found.items, ({ id }) => id, sort.sign);
+    if (sort?.column === 'seq' && log !== null) return sorted(found.items, lastSeqOf, sort.sign);
+    return sort && sortedBy ? sorted(found.items, (document) => cellOf(document, sortedBy), sort.sign) : found.items;
+  }, [found, sort?.column, sort?.sign]);
   const rows = all.slice(firstRow(all.length), firstRow(all.length) + ROWS);
+  const arrivals = useArrivals(log, rows);
   const columns = members.map((member) => {
     const types = rows.map((row) => typeOf(cellOf(row, member) ?? null));
     const isNumber = types.includes('number') && types.every((type) => type === 'number' || type === 'null');
@@ -216,6 +237,7 @@ function Grid({ found, placeOf: documentUrl }: { found: Found<Document>; placeOf
         <table>
           <thead>
             <tr>
+              {log !== null && [header('seq', 'Seq'), <th scope="col">Arrived</th>]}
               {header('id', 'Id')}
               {columns.map(({ member, kind }) => header(pointerOf(member), member.join('.') || '""', kind))}
             </tr>
@@ -223,6 +245,16 @@ function Grid({ found, placeOf: documentUrl }: { found: Found<Document>; placeOf
           <tbody>
             {rows.map((row) => (
               <tr key={row.id}>
+                {log !== null && (
+                  <>
+                    <td>
+                      <Link to={path`#/streams/${log}/ops/${lastSeqOf(row)}`} text={`${lastSeqOf(row)}`} />
+                    </td>
+                    <td>
+                      <Time of={arrivals?.get(lastSeqOf(row)) ?? ''} />
+                    </td>
+                  </>
+                )}
                 <td>
                   <Link to={documentUrl(row.id)} text={idText(row.kind, row.id)} />
                 </td>
@@ -241,6 +273,21 @@ function Grid({ found, placeOf: documentUrl }: { found: Found<Document>; placeOf
   );
 }
 
+/** Returns when the events arrived, by seq. Only their ops have that, and retention may have deleted those. */
+function useArrivals(log: string | null, events: readonly Document[]): ReadonlyMap<bigint, string> | undefined {
+  const seqs = log === null ? [] : events.map(lastSeqOf);
+  const load = async (signal: AbortSignal) => {
+    const arrivals = new Map<bigint, string>();
+    for (const seq of seqs) {
+      signal.throwIfAborted();
+      const [found] = await opsBetween(log!, seq - 1n, seq).catch(() => []);
+      if (found) arrivals.set(seq, found.op.wall_clock);
+    }
+    return arrivals;
+  };
+  return useLoad(load, jsonText([log, seqs]), null).value;
+}
+
 function Cell({ of }: { of: unknown }) {
   if (of === undefined) return null;
   if (typeof of === 'string' && of !== '') return <Text of={of} max={CELL_CHARS} />;
@@ -251,30 +298,5 @@ function Cell({ of }: { of: unknown }) {
     <span class={`json-${type}`}>
       <Text of={length > 0 && text.length > 40 ? size : text} max={CELL_CHARS} />
     </span>
-  );
-}
-
-export function OneDocument({ stream, kind, id }: { stream: string; kind: string; id: string }) {
-  const place = path`/v1/streams/${stream}/documents/${kind}/${id}`;
-  const columnsOf = (holder: string): Column<[string, Document['versions'][string]]>[] => [
-    ['Field', ([field]) => <Text of={field} />],
-    ['Op', ([, { seq }]) => <Link to={path`#/streams/${holder}/ops/${seq}`} text={`${seq}`} />, 'number'],
-    ['Site', ([, { site }]) => `${site}`, 'number'],
-    ['Lamport', ([, { lamport }]) => `${lamport}`, 'number'],
-  ];
-  return (
-    <Loaded of={useLoad(() => exchange<Document>('GET', 'fold-worker', place), place)}>
-      {({ body: { fields, versions, stream: holder = stream }, warning }) => (
-        <div class="pair lopsided">
-          <Card title={`${kind}/${idText(kind, id)}`}>
-            <Warning of={warning} />
-            <Json of={recordOf(fields)} />
-          </Card>
-          <Card title="Where the values come from">
-            <Table rows={Object.entries(versions)} columns={columnsOf(holder)} empty="All partitions of the table." />
-          </Card>
-        </div>
-      )}
-    </Loaded>
   );
 }

@@ -1,13 +1,13 @@
 import { REIMPORT_FIX } from '@tidemark/kernel/texts';
-import type { ProjectionStates, TableList } from '@tidemark/wire/responses';
-import { exchange, path, search } from './api.ts';
+import type { ProjectionStates } from '@tidemark/wire/responses';
+import { path, search, type Skipped } from './api.ts';
 import { valueAt } from './columns.ts';
-import { type Document, documentsOf, stampOf } from './folded.ts';
+import { type Document, documentsOf, fetchIfExists, fetchTableFile, lastSeqOf, stampOf } from './folded.ts';
 import { opsBetween } from './log.ts';
-import { topicOf } from './names.ts';
+import { ownerOf } from './names.ts';
 import { useChanging, useLoad } from './state.ts';
 import { counted } from './text.ts';
-import { formatVoidCommand, type IdRules } from './void-command.ts';
+import { formatVoidCommand } from './void-command.ts';
 import { Card, type Column, Command, Link, Loaded, Table, Text } from './widgets.tsx';
 
 const FAILED = '(failed) ';
@@ -19,9 +19,37 @@ const SHOWN_MAX = 5;
 export const idText = (kind: string, id: string): string =>
   kind.startsWith(FAILED) && id === ANY_KEY ? 'any key' : id;
 
-/** Shows the failures of a stream's projections, sources first. With `kind`, only those that concern this one. */
-export function Failures(props: { stream: string; states: ProjectionStates | undefined; kind?: string }) {
-  const { stream, states, kind: chosen } = props;
+/** Returns the last good state of a failed key, with its reason. */
+export const fetchFailure = (stream: string, kind: string, id: string): Promise<Document | null> =>
+  fetchIfExists(stream, FAILED + kind, id);
+
+/** Says that shown states may be wrong, by the first failure that their read has passed. */
+export function Doubt({ subject, of: [first] }: { subject: string; of: readonly Skipped[] }) {
+  if (first === undefined) return null;
+  return (
+    <p class="notice bad" role="alert">
+      <b>
+        <Text of={subject} max={1000} /> may be wrong
+      </b>
+      , because of the event <Text of={first.event ?? 'that cannot be read'} />: <Text of={first.reason} max={1000} />
+    </p>
+  );
+}
+
+/** A failed key is not in its list, so only the other failures concern the rows. */
+export function ListDoubt({ of: failed }: { of: readonly Skipped[] }) {
+  const doubts = failed.filter(({ key }) => key === null);
+  const owners = [...new Set(doubts.map((doubt) => doubt.partition_key))];
+  const areAll = owners.includes(undefined) || owners.length > SHOWN_MAX;
+  return <Doubt subject={areAll ? 'These states' : `The states of ${owners.join(', ')}`} of={doubts} />;
+}
+
+/**
+ * Shows the failures of a stream's projections, sources first. With `kind`, it shows only those that concern this one,
+ * and first that of the key `id`, or in its source that of its partition key.
+ */
+export function Failures(props: { stream: string; states: ProjectionStates | undefined; kind?: string; id?: string }) {
+  const { stream, states, kind: chosen, id } = props;
   const failed = states?.projections.filter((projection) => projection.failed) ?? [];
   const source = states?.projections.find(({ kind }) => kind === chosen)?.from;
   return failed
@@ -31,6 +59,7 @@ export function Failures(props: { stream: string; states: ProjectionStates | und
         key={kind}
         stream={stream}
         kind={kind}
+        id={id && kind !== chosen ? ownerOf(id) : id}
         followers={failed.filter((other) => other.from === kind).map((follower) => follower.kind)}
         hasFailedSource={failed.some((other) => other.kind === from)}
         canRebuild={states!.can_rebuild}
@@ -42,28 +71,30 @@ export function Failures(props: { stream: string; states: ProjectionStates | und
 function FailedKeys(props: {
   stream: string;
   kind: string;
+  id: string | undefined;
   followers: readonly string[];
   hasFailedSource: boolean;
   canRebuild: boolean;
 }) {
-  const { stream, kind, followers, hasFailedSource, canRebuild } = props;
+  const { stream, kind, id, followers, hasFailedSource, canRebuild } = props;
   // A failed source fails any key of its followers, which the source's card says.
   const after = hasFailedSource ? ANY_KEY : null;
-  const found = useChanging(
-    () => stampOf(stream),
-    () => documentsOf(stream, FAILED + kind).page(after, SHOWN_MAX + 1),
-    `${hasFailedSource}`,
-  );
+  const load = async () => {
+    const { items } = await documentsOf(stream, FAILED + kind).page(after, SHOWN_MAX + 1);
+    const own = id === undefined ? null : await fetchFailure(stream, kind, id);
+    return own === null ? items : [own, ...items.filter((other) => other.id !== id)];
+  };
+  const found = useChanging(() => stampOf(stream), load, `${hasFailedSource}`);
   if (found.error)
     return (
       <Card title={`Failed keys of ${kind}`}>
         <Loaded of={found}>{() => null}</Loaded>
       </Card>
     );
-  const { items = [] } = found.value ?? {};
+  const items = found.value ?? [];
   if (items.length === 0) return null;
   const shown = items.slice(0, SHOWN_MAX);
-  const isAny = items[0]!.id === ANY_KEY;
+  const isAny = items.some((failure) => failure.id === ANY_KEY);
   const howMany = items.length > SHOWN_MAX ? `more than ${SHOWN_MAX} failures` : counted(items.length, 'failure');
   const showAll = <a href={path`#/streams/${stream}/documents/${FAILED + kind}`}>Show all</a>;
   return (
@@ -74,7 +105,7 @@ function FailedKeys(props: {
           <p>
             {isAny ? 'Any of its documents may be wrong.' : 'A failed key has no document, and takes no more events.'}
           </p>
-          {followers.length > 0 && <p>This stops what follows it, for every key: {followers.join(', ')}.</p>}
+          {followers.length > 0 && <p>The states of what follows it may be wrong: {followers.join(', ')}.</p>}
           {canRebuild ? (
             <p>If the code is wrong, correct the projection {kind}, and deploy it.</p>
           ) : (
@@ -84,7 +115,7 @@ function FailedKeys(props: {
           )}
           {canRebuild &&
             [...new Map(shown.map((failure) => [opUrlOf(stream, failure), failure]))].map(([url, failure]) => (
-              <VoidStep key={url} stream={failure.stream ?? stream} seq={seqOf(failure)} />
+              <VoidStep key={url} stream={failure.stream ?? stream} seq={lastSeqOf(failure)} />
             ))}
         </footer>
       </Card>
@@ -92,11 +123,9 @@ function FailedKeys(props: {
   );
 }
 
-const seqOf = ({ versions }: Document): bigint => versions['body']!.seq;
-
 /** In a split table, a failure names the partition that has its op. */
 const opUrlOf = (stream: string, failure: Document): string =>
-  path`#/streams/${failure.stream ?? stream}/ops/${seqOf(failure)}`;
+  path`#/streams/${failure.stream ?? stream}/ops/${lastSeqOf(failure)}`;
 
 export function FailureTable({ stream, failures }: { stream: string; failures: readonly Document[] }) {
   const member = ({ fields }: Document, name: string) => String(valueAt(fields, ['body', name]) ?? 'unreadable');
@@ -110,7 +139,8 @@ export function FailureTable({ stream, failures }: { stream: string; failures: r
 
 function VoidStep({ stream, seq }: { stream: string; seq: bigint }) {
   const load = async () => {
-    const [[found], table] = await Promise.all([opsBetween(stream, seq - 1n, seq), fetchIdRules(stream)]);
+    // The void needs no ingest, so its command is made without the file if ingest does not tell.
+    const [[found], table] = await Promise.all([opsBetween(stream, seq - 1n, seq), fetchTableFile(stream)]);
     return found?.op && formatVoidCommand(stream, found.op, table);
   };
   const { value: command } = useLoad(load, '', null);
@@ -121,15 +151,6 @@ function VoidStep({ stream, seq }: { stream: string; seq: bigint }) {
       also takes it out of the totals. Confirm that only if it voids 1 event: <Command of={command} />
     </p>
   );
-}
-
-/** Undefined if ingest does not tell. The void needs no ingest, so its command is then made without the file. */
-async function fetchIdRules(stream: string): Promise<IdRules | undefined> {
-  const topic = topicOf(stream);
-  if (topic === null) return undefined;
-  const { tenant, table } = topic;
-  const listed = await exchange<TableList>('GET', 'ingest', '/v1/tables?for=read', { tenant }).catch(() => null);
-  return listed?.body.tables.find(({ name }) => name === table);
 }
 
 /** Returns the first failures of a projection whose key contains this text in lower case. */

@@ -97,7 +97,8 @@ function Partitions({ stream, folded_through, partitions = [], lag_ops }: Progre
     `Partition ${at + 1}`,
     <Link to={path`#/streams/${name}/ops`} text={count(partitions[at]!)} />,
   ]);
-  const facts = { Lag: count(lag_ops), 'Before the split': count(folded_through), ...Object.fromEntries(links) };
+  const earlier = folded_through > 0n && { 'Before the split': count(folded_through) };
+  const facts = { Lag: count(lag_ops), ...earlier, ...Object.fromEntries(links) };
   return (
     <div class="summary">
       <Facts of={facts} />

@@ -134,7 +134,7 @@ function Console({ caller }: { caller: Identity }) {
         <div class="chips">
           <button title={isLive ? 'Pause the updates' : 'Resume the updates'} onClick={() => setLive(!isLive)}>
             <i class={isLive && outages.size === 0 ? 'dot live' : 'dot'} />
-            {!isLive ? 'Paused' : outages.size === 0 ? 'Live' : 'Down'}
+            {!isLive ? 'Paused' : outages.size === 0 ? 'Live' : 'Waiting'}
           </button>
           <button aria-label="Light or dark" title="Light or dark" onClick={switchTheme}>
             <i class="theme" />
@@ -161,10 +161,18 @@ function Console({ caller }: { caller: Identity }) {
 function Outages() {
   const names = new Set(Array.from(outages, ([service, { status }]) => (status === 0 ? 'the console' : service)));
   if (names.size === 0) return null;
+  const mayBeStopped = [...outages.values()].some(({ isTimeout }) => !isTimeout);
   return (
     <p class="notice bad" role="status" aria-label="Outages">
-      No response from {[...names].join(', ')}. If Tidemark was stopped, start it again, as with{' '}
-      <code>tidemark start</code>. The page recovers by itself.
+      No response from {[...names].join(', ')}.{' '}
+      {mayBeStopped ? (
+        <>
+          If Tidemark was stopped, start it again, as with <code>tidemark start</code>.
+        </>
+      ) : (
+        'It may only be busy, as during a rebuild, so read its log before you restart it.'
+      )}{' '}
+      The page recovers by itself.
     </p>
   );
 }

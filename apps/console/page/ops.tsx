@@ -1,18 +1,44 @@
+import { parsePartitionName, partitionNames } from '@tidemark/wire/partitions';
 import { path } from './api.ts';
 import { Search } from './filters.tsx';
 import { Json } from './json.tsx';
-import { type Op, headOf, opsBetween, opsOf, seqOf } from './log.ts';
+import { type Op, endsOf, headOf, opsBetween, opsOf, seqOf } from './log.ts';
 import { route, useLoad } from './state.ts';
-import { jsonText, parseJson } from './text.ts';
+import { count, parseJson, plainText } from './text.ts';
 import { Card, type Column, Facts, Go, Link, Listing, Loaded, Text, Time } from './widgets.tsx';
 
 const documentLink = (stream: string, { target_kind: kind, target_id: id }: Op['op']) => (
   <Link to={path`#/streams/${stream}/documents/${kind}/${id}`} text={`${kind}/${id}`} />
 );
 
-const plain = (value: unknown): string => (typeof value === 'string' ? value : jsonText(value));
-
+/** Each partition of a table has ops of its own. The table's name has only those from before a split. */
 export function Ops({ stream }: { stream: string }) {
+  const { value: ends } = useLoad(() => endsOf(stream), stream);
+  const { table, partitions } = parsePartitionName(stream) ?? { table: stream, partitions: ends?.partitions ?? 0 };
+  const isEmptyTable = ends?.partitions !== undefined && table === stream && ends.head <= ends.floor;
+  return (
+    <>
+      {partitions > 0 && (
+        <nav class="chips" aria-label="Partitions">
+          {partitionNames(table, Number(partitions)).map((name, at) => (
+            <a class="button" href={path`#/streams/${name}/ops`} aria-current={name === stream && 'page'}>
+              Partition {at + 1}
+            </a>
+          ))}
+        </nav>
+      )}
+      {isEmptyTable ? (
+        <Card>
+          <p class="empty">The ops of this table are in its {count(partitions)} partitions. Choose one above.</p>
+        </Card>
+      ) : (
+        <OpList stream={stream} />
+      )}
+    </>
+  );
+}
+
+function OpList({ stream }: { stream: string }) {
   const columns: Column<Op>[] = [
     ['Seq', ({ seq }) => <Link to={path`#/streams/${stream}/ops/${seq}`} text={`${seq}`} />, 'short'],
     ['Time', ({ op }) => <Time of={op.wall_clock} />, 'short'],
@@ -40,7 +66,7 @@ export function Ops({ stream }: { stream: string }) {
         <Listing
           source={opsOf(stream)}
           columns={columns}
-          textOf={({ op }) => Object.values(op).map(plain).join('\n')}
+          textOf={({ op }) => Object.values(op).map(plainText).join('\n')}
           empty="This stream has no ops."
           isStill={!isFollowed}
           stampOf={() => headOf(stream)}
@@ -67,7 +93,7 @@ export function OneOp({ stream, seq }: { stream: string; seq: string }) {
         const parsed = value === null ? null : parseJson(value);
         const facts = Object.entries(envelope).map(([name, member]) => [
           name,
-          <Text of={plain(member)} max={Infinity} />,
+          <Text of={plainText(member)} max={Infinity} />,
         ]);
         return (
           <div class="pair lopsided">

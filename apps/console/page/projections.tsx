@@ -13,6 +13,12 @@ export const useProjections = (stream: string, everyMs = EVERY_MS): Loading<Proj
 export const kindsOf = ({ value }: Loading<ProjectionStates>): string[] =>
   value?.projections.map(({ kind }) => kind) ?? [];
 
+export const projectionOf = ({ value }: Loading<ProjectionStates>, kind: string): ProjectionState | undefined =>
+  value?.projections.find((projection) => projection.kind === kind);
+
+/** The parameter `failed` for reads of a kind. Without it, a read of states would wait for their rebuild. */
+export const failedOf = (projection: ProjectionState | undefined): 'skip' | null => (projection ? 'skip' : null);
+
 /** Links to the states of each projection, and to the records that it emits. */
 export function ProjectionLinks(props: { tenant: string; table: string; of: Loading<ProjectionStates> }) {
   const { tenant, table, of: states } = props;

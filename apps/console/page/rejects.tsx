@@ -1,3 +1,4 @@
+import type { ListedTable } from '@tidemark/wire/responses';
 import { path } from './api.ts';
 import { valueAt } from './columns.ts';
 import { type Ends, type Op, endsOf, headOf, isAfterRestore, opsOf } from './log.ts';
@@ -66,11 +67,20 @@ function RejectsLine({ stream, ...ends }: Ends & { stream: string }) {
   );
 }
 
-export function RejectsBadge({ tenant, table }: Topic) {
-  const stream = streamOf(tenant, table + REJECTED);
+type RejectRules = Pick<ListedTable, 'name' | 'keep_rejects' | 'sender' | 'totals'>;
+
+export function RejectsBadge({ tenant, table }: { tenant: string; table: RejectRules }) {
+  const stream = streamOf(tenant, table.name + REJECTED);
   const { value, error } = useLoad(() => newestOf(stream, 1), stream, 6 * EVERY_MS);
   if (value === undefined) return error ? <Badge>not known</Badge> : null;
-  return value.items.some(isReject) ? <Badge tone="bad">{howMany(value.ends)}</Badge> : <>none</>;
+  return value.items.some(isReject) ? <Badge tone="bad">{howMany(value.ends)}</Badge> : <>{describeNone(table)}</>;
+}
+
+/** That a table has no rejects says nothing about flawed records that it does not keep. */
+function describeNone({ keep_rejects: keeps, sender, totals = {} }: RejectRules): string {
+  if (keeps !== false && Object.keys(totals).length > 0) return 'none';
+  if (sender !== undefined) return 'none from its sender; other flawed records are not kept';
+  return keeps === false ? 'not kept' : 'flawed records are not kept without totals';
 }
 
 export function Rejects({ tenant, table }: Topic) {

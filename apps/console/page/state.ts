@@ -74,6 +74,8 @@ export interface Loading<Value> {
   readonly error?: Refusal;
 }
 
+export const isSettled = ({ value, error }: Loading<unknown>): boolean => value !== undefined || error !== undefined;
+
 export const LIVE_MS = 2000;
 /** A slow load is repeated less often, so that it keeps a service busy a quarter of the time at most. */
 const PAUSE_FACTOR = 3;
@@ -87,25 +89,27 @@ let typedAtMs = -Infinity;
 /** Holds back new loads until the user pauses. */
 export const noteTyping = (): void => void (typedAtMs = performance.now());
 
+export type Load<Value> = (signal: AbortSignal) => Promise<Value>;
 type Every<Value> = number | null | ((value: Value) => number);
 
 /**
  * Loads when `key` changes, and then again after each `everyMs` while the page is live and visible. An error replaces
- * the value.
+ * the value. The signal tells a long load that its result is no longer wanted.
  */
-export function useLoad<Value>(load: () => Promise<Value>, key = '', everyMs: Every<Value> = LIVE_MS): Loading<Value> {
+export function useLoad<Value>(load: Load<Value>, key = '', everyMs: Every<Value> = LIVE_MS): Loading<Value> {
   const { isLive, revision } = useContext(Session);
   const [state, setState] = useState<Loading<Value> & { key: string }>({ key });
   useEffect(() => {
-    let [timer, isOver] = [0, false];
+    const abort = new AbortController();
+    let timer = 0;
     const later = (ms: number) => (timer = setTimeout(() => (document.hidden ? later(LIVE_MS) : run()), ms));
     const run = async () => {
       const startedMs = performance.now();
-      const loaded: Loading<Value> = await load().then(
+      const loaded: Loading<Value> = await load(abort.signal).then(
         (value) => ({ value }),
         (error: Refusal) => ({ error }),
       );
-      if (isOver) return;
+      if (abort.signal.aborted) return;
       setState({ key, ...loaded });
       const status = loaded.error?.status ?? 200;
       const usualMs = typeof everyMs !== 'function' ? everyMs : loaded.value ? everyMs(loaded.value) : LIVE_MS;
@@ -116,7 +120,7 @@ export function useLoad<Value>(load: () => Promise<Value>, key = '', everyMs: Ev
     };
     timer = setTimeout(run, Math.max(0, typedAtMs + TYPING_PAUSE_MS - performance.now()));
     return () => {
-      isOver = true;
+      abort.abort();
       clearTimeout(timer);
     };
   }, [key, isLive, revision]);
@@ -126,16 +130,16 @@ export function useLoad<Value>(load: () => Promise<Value>, key = '', everyMs: Ev
 /** Like useLoad, but only the cheap `stampOf` is repeated until its result changes. */
 export function useChanging<Value>(
   stampOf: () => Promise<string>,
-  load: () => Promise<Value>,
+  load: Load<Value>,
   key = '',
   everyMs: Every<Value> = LIVE_MS,
 ): Loading<Value> {
   const { revision } = useContext(Session);
   const last = useRef<{ stamp: string; value: Value }>(null);
-  const loadIfChanged = async () => {
+  const loadIfChanged = async (signal: AbortSignal) => {
     const stamp = JSON.stringify([key, revision, await stampOf()]);
     if (last.current?.stamp === stamp) return last.current.value;
-    const value = await load();
+    const value = await load(signal);
     last.current = { stamp, value };
     return value;
   };

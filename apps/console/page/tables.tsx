@@ -2,6 +2,7 @@ import { useContext, useRef, useState } from 'preact/hooks';
 import { withoutRollups } from '@tidemark/tables/rollups';
 import type { Ingested, ListedTable, TableList } from '@tidemark/wire/responses';
 import { type Refusal, exchange, path, withQuery, type Read } from './api.ts';
+import { blankOf } from './blank.ts';
 import { valueAt } from './columns.ts';
 import { Explorer } from './explorer.tsx';
 import { Failures } from './failures.tsx';
@@ -12,7 +13,7 @@ import { EMITTED, streamOf } from './names.ts';
 import { ProjectionBadges, ProjectionLinks, ProjectionNotices, useProjections } from './projections.tsx';
 import { Rejects, RejectsBadge } from './rejects.tsx';
 import { DEFAULT_TENANT, type Loading, Session, useLoad, useRight, useTenants } from './state.ts';
-import { count, duration, jsonText, membersOf, parseJson, typeOf } from './text.ts';
+import { count, duration, jsonText, parseJson, typeOf } from './text.ts';
 import { Total, described } from './totals.tsx';
 import { Voids } from './voids.tsx';
 import { Warnings } from './warnings.tsx';
@@ -64,7 +65,7 @@ export function Tables({ chosen }: { chosen: string | undefined }) {
     ['Id', (table) => <Text of={idOf(table)} />],
     ['Totals', ({ totals }) => <Text of={Object.keys(withoutRollups(totals ?? {})).join(', ') || 'none'} />],
     ['Projections', ({ name }) => <ProjectionBadges stream={streamOf(tenant, name)} />],
-    ['Rejects', ({ name }) => <RejectsBadge tenant={tenant} table={name} />],
+    ['Rejects', (table) => <RejectsBadge tenant={tenant} table={table} />],
   ];
   return (
     <>
@@ -202,18 +203,6 @@ function Definition({ table }: { table: TableFile }) {
   );
 }
 
-const BLANKS: Record<string, unknown> = { integer: 0n, number: 0n, boolean: false, object: {}, array: [] };
-
-/** A record with the members of the schema, to be filled in. */
-function blankOf({ schema, id_field: field, partition_key: key }: TableFile): string {
-  const ids = [key ?? [], field].flat().filter((name) => !name.startsWith('/'));
-  const members = membersOf(valueAt(schema, ['properties'])).map(([name, property]) => {
-    const [type] = [valueAt(property, ['type'])].flat();
-    return [name, BLANKS[String(type)] ?? ''];
-  });
-  return jsonText(Object.fromEntries([...ids.map((name) => [name, '']), ...members]), 2);
-}
-
 type Result = { readonly tone: '' | 'good' | 'warn' | 'bad'; readonly text: string };
 
 const DUPLICATE =
@@ -240,6 +229,7 @@ async function post(tenant: string, table: string, text: string): Promise<Result
 function Post({ tenant, table }: { tenant: string; table: TableFile }) {
   const [text, setText] = useState('');
   const [result, setResult] = useState<Result | null>(null);
+  const field = useRef<HTMLTextAreaElement>(null);
   const isRunning = result?.tone === '';
   const send = async () => {
     if (isRunning) return;
@@ -250,10 +240,15 @@ function Post({ tenant, table }: { tenant: string; table: TableFile }) {
     setText(edited);
     setResult(null);
   };
+  const startFromSchema = () => {
+    edit(blankOf(table));
+    field.current?.focus();
+  };
   return (
     <Card title="Post an event">
       <div class="post">
         <textarea
+          ref={field}
           name="event"
           aria-label="The event, as a JSON object"
           rows={10}
@@ -270,7 +265,7 @@ function Post({ tenant, table }: { tenant: string; table: TableFile }) {
           <button class="primary" aria-disabled={isRunning} onClick={send}>
             Post
           </button>
-          {text === '' && <button onClick={() => edit(blankOf(table))}>Start from the schema</button>}
+          {text === '' && <button onClick={startFromSchema}>Start from the schema</button>}
         </div>
       </div>
     </Card>

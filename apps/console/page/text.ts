@@ -22,6 +22,8 @@ export const jsonText = (value: unknown, indent = 0): string =>
     indent,
   );
 
+export const plainText = (value: unknown): string => (typeof value === 'string' ? value : jsonText(value));
+
 /** Returns the JSON type of a value from `parseJson`. */
 export function typeOf(value: unknown): 'null' | 'boolean' | 'number' | 'string' | 'array' | 'object' {
   if (value === null || value === undefined) return 'null';

@@ -1,12 +1,10 @@
 import type { ListedTable, PulledOp } from '@tidemark/wire/responses';
 import { shellCommand } from '@tidemark/wire/shell';
-import { type Member, pointerOf } from './columns.ts';
+import { type Field, listFields, pointerOf } from './columns.ts';
 import { topicOf } from './names.ts';
-import { jsonText, membersOf, parseJson, typeOf } from './text.ts';
+import { jsonText, parseJson } from './text.ts';
 
 export type IdRules = Pick<ListedTable, 'id_field' | 'partition_key' | 'dedupe'>;
-
-type Field = readonly [member: Member, value: unknown];
 
 /** The most that a filter may have. */
 const CONDITIONS_MAX = 20;
@@ -40,13 +38,6 @@ export function formatVoidCommand(
   });
 }
 
-/** Lists the strings, numbers and booleans outside of arrays, which a filter can compare exactly. */
-function listFields(value: unknown, member: Member): Field[] {
-  const type = typeOf(value);
-  if (type === 'object') return membersOf(value).flatMap(([name, inner]) => listFields(inner, [...member, name]));
-  return type === 'array' || type === 'null' ? [] : [[member, value]];
-}
-
 function findId(fields: readonly Field[], table: IdRules | undefined): Field[] | null {
   if (table === undefined || table.dedupe === false) return null;
   const names = [table.partition_key ?? [], table.id_field].flat();
@@ -56,7 +47,7 @@ function findId(fields: readonly Field[], table: IdRules | undefined): Field[] |
 }
 
 /** Unusual spaces are escaped, because a browser copies a no-break space as a plain one. */
-function formatFilter(conditions: readonly Field[]): string {
+export function formatFilter(conditions: readonly Field[]): string {
   const filter = jsonText(Object.fromEntries(conditions.map(([member, value]) => [pointerOf(member), value])));
   return filter.replace(/[^\S ]/g, (space) => `\\u${space.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }

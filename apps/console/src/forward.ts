@@ -68,7 +68,10 @@ export function refusal(status: number, error: string, outcome = 'not-done'): Ht
   return { status, body: JSON.stringify({ error }), headers: { 'tidemark-outcome': outcome } };
 }
 
-/** Passes a call of the page on with the caller's own credentials, once. Never rejects. */
+/**
+ * Passes a call of the page on with the caller's own credentials, once. Never rejects. The status is 502 if the
+ * connection fails, and 504 if the service responds neither to the call nor to a probe.
+ */
 export async function forward(name: string, call: Call, settings: ConsoleSettings): Promise<HttpResponse> {
   const service = SERVICES.find((candidate) => candidate.name === name);
   if (!service?.routes.test(`${call.method} ${call.path}`)) return refusal(404, 'the console does not use this route');
@@ -77,12 +80,16 @@ export async function forward(name: string, call: Call, settings: ConsoleSetting
   const signal = AbortSignal.timeout(CALL_MS_MAX);
   const send = (request: Call) =>
     exchange(base, request, signal).catch(async ({ code, message }: NodeJS.ErrnoException) => {
-      // The page retries after a 502, which would keep the fold-worker busy with a query that never finishes.
-      if (signal.aborted && QUERY_ROUTE.test(request.path) && (await isAlive(base))) return refusal(422, SLOW_QUERY);
-      const reason = signal.aborted ? `no response within ${CALL_MS_MAX / 1000} s` : (code ?? message);
       const isUndone = request.method === 'GET' || code === 'ECONNREFUSED' || code === 'ENOTFOUND';
-      const error = `cannot reach ${name} (${reason}): check that it runs at ${service.setting}`;
-      return refusal(502, error, isUndone ? 'not-done' : 'unknown');
+      const outcome = isUndone ? 'not-done' : 'unknown';
+      const { setting } = service;
+      if (!signal.aborted)
+        return refusal(502, `cannot reach ${name} (${code ?? message}): check that it runs at ${setting}`, outcome);
+      const late = `has not responded within ${CALL_MS_MAX / 1000} s`;
+      if (!(await isAlive(base))) return refusal(504, `${name} ${late}: check its log, and ${setting}`, outcome);
+      // The page retries after a 503, which would keep the fold-worker busy with a query that never finishes.
+      if (QUERY_ROUTE.test(request.path)) return refusal(422, SLOW_QUERY);
+      return refusal(503, `${name} is running, but is busy and ${late}`, outcome);
     });
   if (settings.TIDEMARK_AUTH === 'tokens' || settings.TIDEMARK_AUTH === 'jwt') {
     // This console serves other machines because the services check tokens. One that relies on loopback must stay
@@ -90,12 +97,12 @@ export async function forward(name: string, call: Call, settings: ConsoleSetting
     const caller = await send({ method: 'GET', path: '/v1/caller', authorization: call.authorization });
     if (caller.status !== 200) return { ...caller, headers: { 'tidemark-outcome': 'not-done' } };
     if (!caller.body.startsWith('{"name":"'))
-      return refusal(502, `${name} does not check tokens: give it the same TIDEMARK_AUTH as the console`);
+      return refusal(500, `${name} does not check tokens: give it the same TIDEMARK_AUTH as the console`);
   }
   return send(call);
 }
 
-/** Tells a service that is busy with a query from one that hangs. */
+/** Tells a service that is busy with a request from one that hangs. */
 const isAlive = (base: URL): Promise<boolean> =>
   exchange(base, { method: 'GET', path: '/livez', authorization: undefined }, AbortSignal.timeout(PROBE_MS_MAX)).then(
     ({ status }) => status === 200,

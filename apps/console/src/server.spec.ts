@@ -97,7 +97,8 @@ test.each([
 
 test('SEC-1: a console that relies on tokens does not open a service that checks none', async () => {
   const { ask, seen } = await start({ TIDEMARK_AUTH: 'tokens' });
-  expect((await ask(api('/v1/queues'))).body).toContain('relay does not check tokens');
+  const refusal = await ask(api('/v1/queues'));
+  expect(refusal).toMatchObject({ status: 500, body: expect.stringContaining('relay does not check tokens') });
   expect(seen.map(({ url }) => url)).toEqual(['/v1/caller']);
 });
 
@@ -109,24 +110,21 @@ test('a drop whose answer is lost may have been done, and is not sent again', as
 
 test.each([
   ['totals/usage?by=customer', 200, 422, 'choose whole months or a shorter range'],
-  ['totals/usage?by=customer', 503, 502, 'cannot reach fold-worker'],
-  ['watermark', 200, 502, 'no response within 15 s'],
-])(
-  'only a live service is blamed for a slow query: %s, with /livez %i, gets %i',
-  async (route, live, status, message) => {
-    const timeout = new AbortController();
-    const response = Promise.withResolvers<HttpResponse>();
-    const { ask } = await start({}, ({ url }) => {
-      if (url === '/livez') return { status: live, body: '' };
-      timeout.abort();
-      return response.promise;
-    });
-    jest.spyOn(AbortSignal, 'timeout').mockReturnValueOnce(timeout.signal);
-    const refusal = await ask(api(`/v1/streams/0.calls/${route}`, 'fold-worker'));
-    response.resolve(json('{}'));
-    expect(refusal).toMatchObject({ status, body: expect.stringContaining(message) });
-  },
-);
+  ['totals/usage?by=customer', 503, 504, 'fold-worker has not responded within 15 s'],
+  ['documents/order/o-1', 200, 503, 'fold-worker is running'],
+])('a slow service is told from a silent one: %s, with /livez %i, gets %i', async (route, live, status, message) => {
+  const timeout = new AbortController();
+  const response = Promise.withResolvers<HttpResponse>();
+  const { ask } = await start({}, ({ url }) => {
+    if (url === '/livez') return { status: live, body: '' };
+    timeout.abort();
+    return response.promise;
+  });
+  jest.spyOn(AbortSignal, 'timeout').mockReturnValueOnce(timeout.signal);
+  const refusal = await ask(api(`/v1/streams/0.calls/${route}`, 'fold-worker'));
+  response.resolve(json('{}'));
+  expect(refusal).toMatchObject({ status, body: expect.stringContaining(message) });
+});
 
 test("warnings are searched with the caller's token, and a refusal is a warning too", async () => {
   const { ask, seen } = await start({}, () => ({ status: 401, body: '{"error":"no such token"}' }));

@@ -1,4 +1,7 @@
+import { randomUUID } from 'node:crypto';
+import { rmSync } from 'node:fs';
 import { encodeEvent } from '@tidemark/wire';
+import { untilPasses } from '../testing/deployment.ts';
 import { shows, textsOf } from './page-steps.ts';
 import { checkWidths, signToken, UsageSite } from './usage-site.ts';
 
@@ -85,7 +88,7 @@ site.pageTest('an event without a key puts every document in doubt', async (open
     'refund',
   ]);
   await page.click('.grid >> text="o-1000"');
-  await shows(page, '[role=alert]', 'any key of the projection "order" may lack the event "keyless"');
+  await shows(page, '[role=alert]', 'This state may be wrong, because of the event keyless');
   await page.evaluate('history.back()');
   await page.click('text="Show all"');
   await page.click('.grid >> text="any key"');
@@ -119,14 +122,24 @@ site.pageTest('one card has the cause, the followers that it stops, and the void
     await site.publish('entries', encodeEvent({ table: 'entries', receivedTimestamp, id, entity: null, data }));
   }
   const page = await open(ENTRIES, signToken('reader'));
-  await shows(page, '[aria-label="Failed keys"]:has(.command)', 'for every key: a_copy, bank.');
+  await shows(page, '[aria-label="Failed keys"]:has(.command)', 'may be wrong: a_copy, bank.');
   expect(await textsOf(page, '[aria-label="Failed keys"] h2')).toEqual(['The projection account has 1 failure']);
   await checkWidths(page, 'failed');
   const follower = await open('streams/acme.entries/documents/bank');
   await shows(follower, '[aria-label="Failed keys"] h2', 'The projection account has 1 failure');
+  await shows(follower, '.notice.bad', 'These states may be wrong, because of the event wrong');
+  await checkWidths(follower, 'doubt');
+  await shows(await open(''), '[aria-label=Problems] li', 'the projections a_copy, account, bank of acme.entries');
+  const refused = await open('streams/acme.entries/documents/account/ada');
+  await shows(refused, '.card:has-text("This key has no state") a', 'Events with account = ada');
+  expect(await refused.textContent('main')).not.toContain('failed=skip');
+  await checkWidths(refused, 'failed-state');
+  const state = await open('streams/acme.entries/documents/bank/all');
+  await shows(state, '.notice.bad', 'This state may be wrong');
 
-  expect((await site.runAdvice(page, 'table void', { confirms: true })).stdout).toContain('voids 1 event');
-  await shows(follower, '.grid tbody', 'all7');
+  expect((await site.runAdvice(state, 'table void', { confirms: true })).stdout).toContain('voids 1 event');
+  await shows(follower, 'main:not(:has(.notice.bad)) .grid tbody', 'all7');
+  await shows(refused, '.tree', '"sum": 7');
   await page.waitForSelector('[aria-label="Failed keys"]', { state: 'detached' });
   await shows(page, '.card:has(h2:has-text("1 void"))', '{"/event_id":"wrong"}');
   expect((await site.runAdvice(page, '--list')).stdout).toContain('fails a projection');
@@ -150,6 +163,10 @@ site.pageTest('the void takes one event of an entity, whatever characters its id
   await page.waitForSelector('[aria-label="Failed keys"]', { state: 'detached' });
   await page.click('a:has-text("Projection trip")');
   await shows(page, '.grid tbody', 'north7');
+  // The entity's document has only its last event.
+  await page.click('.grid >> text="north"');
+  await page.click('a:has-text("Ops that contain")');
+  await shows(page, '.pager', '2 found');
 });
 
 site.pageTest("a table's page links to the records that its projections emit", async (open) => {
@@ -163,6 +180,19 @@ site.pageTest("a table's page links to the records that its projections emit", a
   const silent = await open('tables/acme/sales');
   await shows(silent, 'a', 'Projection order');
   expect(await silent.textContent('main')).not.toContain('Emitted by');
+});
+
+site.pageTest('while a projection has paused, a state and a search show the former state, and say so', async (open) => {
+  site.saveTable('trip_emitted', {}, 'acme');
+  await untilPasses(async () => {
+    await site.send('legs', [{ trip: 'south', km: 1, leg: { no: randomUUID() } }]);
+    await expect(site.askAsAdmin(`${site.urls.fold}/v1/streams/acme.legs/documents/trip/south`)).rejects.toThrow();
+  });
+  const page = await open('streams/acme.legs/documents/trip?q=south');
+  await shows(page, '.card:has(.grid) .notice.warn', 'these states lack the events after seq');
+  await page.click('.grid >> text="south"');
+  await shows(page, '.card:has(.tree) .notice.warn', 'these states lack the events after seq');
+  rmSync(site.path('tables/acme/tables/trip_emitted.json'));
 });
 
 site.pageTest('a follower that fails by itself has its own card', async (open) => {

@@ -147,7 +147,7 @@ site.pageTest(
     await pressAtOnce(1, 30);
     await shows(records, '.pager', 'Rows 1 to 50');
     await records.fill('[name=q]', 'nowhere');
-    await shows(records, '[data-fact=Count]', 'No matching document so far');
+    await shows(records, '[data-fact=Count]', '0 matching documents');
   },
 );
 
@@ -180,7 +180,8 @@ site.pageTest('a fold-worker that hangs is named, and the page recovers', async 
   try {
     await page.fill('[name=q]', 'acme-labs');
     await shows(page, '[aria-label=Outages]', 'No response from fold-worker.');
-    await shows(page, '.totals [role=alert]', 'cannot reach fold-worker');
+    expect(await page.textContent('[aria-label=Outages]')).toContain('It may only be busy');
+    await shows(page, '.totals [role=alert]', 'fold-worker has not responded');
     expect(await textsOf(page, '.dot.live')).toEqual([]);
     await checkWidths(page, 'outage');
   } finally {
