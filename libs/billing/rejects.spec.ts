@@ -1,4 +1,5 @@
 import { Concerns } from '@tidemark/fold/concerns';
+import { forgotten, standInOf } from '@tidemark/wire/forget';
 import { findRejects, identifyReject } from './rejects.ts';
 import type { Search } from './search.ts';
 
@@ -50,4 +51,12 @@ test('the warning stays short for any number of rejects', async () => {
   const times = Array.from({ length: 5000 }, (_, at) => new Date(Date.parse('2025-01-02') + at).toISOString());
   const { warnings } = await search(times, JANUARY);
   expect(warnings.map(({ count, message }) => [count, message.length < 500])).toEqual([[5000n, true]]);
+});
+
+test('ERA-5: an accepted reject keeps its id when values of its record are replaced', () => {
+  const value = JSON.stringify({ id: '0'.repeat(64), error: 'e', text: '{"mail":"m"}', bytes: 12 });
+  const reject = { value, targetKind: 'calls_rejected', targetId: '', wallClock: '2025-01-05' };
+  const after = forgotten(reject, { standIn: standInOf('a'), values: [2], renames: false });
+  expect(after.value).toContain(standInOf('a'));
+  expect(identifyReject(after.value, after.wallClock)).toBe(identifyReject(value, reject.wallClock));
 });
