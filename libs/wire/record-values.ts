@@ -29,8 +29,8 @@ type Edit = Pick<Token, 'from' | 'to' | 'text'>;
 const TEXTS_DEPTH_MAX = 8;
 
 /**
- * A text that holds a JSON object, as that of a reject does, is no value itself: its values are listed instead. A record
- * that is not JSON is one text.
+ * A text that holds a JSON object, as that of a reject does, is no value itself: its values are listed instead. A
+ * record that is not JSON is one text.
  */
 export function valuesIn(record: string): RecordValue[] {
   const values: RecordValue[] = [];

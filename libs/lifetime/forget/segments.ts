@@ -150,9 +150,9 @@ async function lacksStandIns(options: LifetimeOptions, stream: string, draft: Se
 }
 
 /**
- * Gives the stand-ins to the files that the log does not list. They are from a crash, from a segment that was written again,
- * or from before a restore, and then have the ops at other seqs. Returns those that cannot be read, or else false like
- * `rewriteSegments`.
+ * Gives the stand-ins to the files that the log does not list. They are from a crash, from a segment that was written
+ * again, or from before a restore, and then have the ops at other seqs. Returns those that cannot be read, or else
+ * false like `rewriteSegments`.
  */
 export async function rewriteOtherFiles(
   options: LifetimeOptions,

@@ -2,6 +2,7 @@ import { Fault } from '@tidemark/kernel';
 import { readAll } from '@tidemark/op-store/testing';
 import { standInOf } from '@tidemark/wire/forget';
 import { forgetOps } from '../forget/forget.ts';
+import type { LifetimeOptions } from '../options.ts';
 import { folderOf, SegmentText } from '../read/segment.ts';
 import { wholeLog } from '../read/whole-log.ts';
 import { StreamCut } from '../retention/cut.ts';
@@ -15,7 +16,12 @@ const DELETE = { ops: 1, then: 'delete' };
 const PERSON = [2, 6, 9];
 const STAND_IN = standInOf('op-2');
 
-export function forget({ parts }: Pick<Rig, 'parts'>, stream: string, seqs: readonly number[], options = {}) {
+export function forget(
+  { parts }: { readonly parts: LifetimeOptions },
+  stream: string,
+  seqs: readonly number[],
+  options = {},
+) {
   const entry = { standIn: STAND_IN, values: [0], renames: true };
   return forgetOps(
     parts,
