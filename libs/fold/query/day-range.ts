@@ -18,7 +18,6 @@ const WHOLE_MONTH: Part = { first: 1, end: 32 };
 export class DayRange {
   /** The plan with the whole months that the range touches. */
   readonly plan: QueryPlan;
-  readonly #rollup: Total;
   readonly #days: MonthDays;
   /** The starts of the first day and of the day after the last, or null at an open end. */
   readonly #from: string | null;
@@ -35,7 +34,6 @@ export class DayRange {
     const { timeAt } = plan.total;
     const range = plan.filters[timeAt] as RangeFilter;
     const months = rollup.by[0]!.periods!;
-    this.#rollup = rollup;
     this.#days = days;
     this.#from = Number.isFinite(range.fromMs) ? months.textOf(range.fromMs) : null;
     this.#to = Number.isFinite(range.toMs) ? months.textOf(range.toMs) : null;
@@ -50,12 +48,11 @@ export class DayRange {
     return remembered(this.#parts, month, this.#findPart) !== WHOLE_MONTH;
   }
 
-  /** Returns the figures of a stored group's days in the range, or null if they have no events. Throws `MissingDays`. */
-  figuresOf(month: string, body: string): Figures | null {
-    const days = this.#rollup.daysMember.readFrom(body);
+  /** Adds up those of a group's days that are in the range. Returns null if they have no events. */
+  figuresOf(month: string, days: string | null): Figures | null {
     if (days === null) throw new MissingDays();
     const { first, end } = remembered(this.#parts, month, this.#findPart);
-    return this.#days.addUp(days, first, end);
+    return this.#days.figures.addUp(days, first, end);
   }
 
   readonly #findPart = (month: string): Part => {

@@ -29,11 +29,23 @@ test.each([
   ['1 0 0;1 0.000000000000000000001 0', '2 0.000000000000000000001 0'],
   ['9007199254740993 1 1', '9007199254740993 1 1'],
 ])('QRY-9: the days "%s" add up to exactly "%s"', (days, sum) => {
-  expect(figures.write(figures.addUp(days)!)).toBe(sum);
+  expect(figures.write(figures.addUp(days, 1, 32)!)).toBe(sum);
+});
+
+test.each(['', '-'])('only the wanted days are added, with the sign "%s"', (sign) => {
+  const days = [1, 2, 4, 8].map((amount) => `1 ${sign}${amount} 0`).join(';');
+  expect(figures.write(figures.addUp(days, 2, 4)!)).toBe(`2 ${sign}6 0`);
+  expect(figures.write(figures.addUp(days, 4, 32)!)).toBe(`1 ${sign}8 0`);
+  expect([figures.addUp(days, 5, 32), figures.addUp(days, 2, 2)]).toEqual([null, null]);
+});
+
+test('a month of very long amounts is added to its last day', () => {
+  const days = [`1 ${'9'.repeat(4100)} 0`, '1 1 0', '1 2 0'].join(';');
+  expect(figures.write(figures.addUp(days, 2, 32)!)).toBe('2 3 0');
 });
 
 test.each(['', ';;'])('the days "%s" have no events', (days) => {
-  expect(figures.addUp(days)).toBeNull();
+  expect(figures.addUp(days, 1, 32)).toBeNull();
 });
 
 test('QRY-9: days of up to 18 digits add up as their decimals do', () => {
@@ -48,6 +60,6 @@ test('QRY-9: days of up to 18 digits add up as their decimals do', () => {
     const days = Array.from({ length: 1 + upTo(5) }, () => `${1 + upTo(9)} ${amount()} ${amount()}`);
     const sum = total.noFigures();
     for (const day of days) total.merge(sum, figures.parse(day));
-    expect([days, figures.write(figures.addUp(days.join(';'))!)]).toEqual([days, figures.write(sum)]);
+    expect([days, figures.write(figures.addUp(days.join(';'), 1, 32)!)]).toEqual([days, figures.write(sum)]);
   }
 });

@@ -13,6 +13,8 @@ const POINT = '.'.charCodeAt(0);
 const ZERO = '0'.charCodeAt(0);
 const NINE = '9'.charCodeAt(0);
 const SEPARATOR = DAY_SEPARATOR.charCodeAt(0);
+/** The text that `#addSmall` reads. Bytes are read much faster than the characters of a part of a string. */
+const BYTES = Buffer.alloc(4096);
 /** The powers of ten that are safe integers. */
 const TENS = Array.from({ length: 16 }, (_, exponent) => Number(`1e${exponent}`));
 
@@ -67,15 +69,20 @@ export class DayFigures {
     return figures;
   }
 
-  /** Adds up the texts of several days, which DAY_SEPARATOR divides. Returns null if they have no events. */
-  addUp(days: string): Figures | null {
-    const sum = (this.#hasOnlySums ? this.#addSmall(days) : null) ?? this.#addAny(days);
+  /**
+   * Takes the texts of a month's days, which DAY_SEPARATOR divides, and adds up those from `first` to the one before
+   * `end`, counted from 1. Returns null if they have no events.
+   */
+  addUp(days: string, first: number, end: number): Figures | null {
+    const maybeSmall = this.#hasOnlySums && days.length < BYTES.length;
+    const sum = (maybeSmall ? this.#addSmall(days, first, end) : null) ?? this.#addAny(days, first, end);
     return sum.count === 0n ? null : sum;
   }
 
-  #addAny(days: string): Figures {
+  #addAny(days: string, first: number, end: number): Figures {
     const sum = this.#total.noFigures();
-    for (const day of days.split(DAY_SEPARATOR)) if (day !== '') this.#total.merge(sum, this.parse(day));
+    for (const day of days.split(DAY_SEPARATOR).slice(first - 1, end - 1))
+      if (day !== '') this.#total.merge(sum, this.parse(day));
     return sum;
   }
 
@@ -84,14 +91,19 @@ export class DayFigures {
    * null unless all days have only a count and sums without a sign, and all results stay below that bound. No term is
    * negative, so a term that has reached the bound and was rounded leaves its result above it too.
    */
-  #addSmall(days: string): Figures | null {
+  #addSmall(days: string, first: number, end: number): Figures | null {
     const sums = this.#units.fill(0);
     const scales = this.#scales.fill(0);
     let column = 0;
     let units = 0;
     let pointAt = -1;
-    for (let at = 0; at <= days.length; at++) {
-      const code = at < days.length ? days.charCodeAt(at) : SEPARATOR;
+    const length = BYTES.write(days, 'latin1');
+    BYTES[length] = SEPARATOR;
+    let at = 0;
+    let day = 1;
+    for (; day < first && at <= length; at++) if (BYTES[at] === SEPARATOR) day++;
+    for (; day < end && at <= length; at++) {
+      const code = BYTES[at]!;
       if (code >= ZERO && code <= NINE) {
         units = 10 * units + (code - ZERO);
       } else if (code === POINT) {
@@ -105,6 +117,7 @@ export class DayFigures {
         }
         sums[column]! += units * TENS[scales[column]! - scale]!;
         column = code === SPACE ? column + 1 : 0;
+        if (code === SEPARATOR) day++;
         units = 0;
         pointAt = -1;
       } else {
@@ -112,20 +125,10 @@ export class DayFigures {
       }
     }
     const results: Decimal[] = [];
-    for (let at = 0; at < sums.length; at++) {
-      if (!Number.isSafeInteger(sums[at])) return null;
-      if (at > 0) results.push({ units: BigInt(sums[at]!), scale: scales[at]! });
+    for (let nth = 0; nth < sums.length; nth++) {
+      if (!Number.isSafeInteger(sums[nth])) return null;
+      if (nth > 0) results.push({ units: BigInt(sums[nth]!), scale: scales[nth]! });
     }
     return { count: BigInt(sums[0]!), results, unreadable: null, missing: null };
   }
-}
-
-/** Returns where the text of a day begins, counted from 1. After the last day, that is beyond the end. */
-export function findDay(days: string, day: number): number {
-  let at = 0;
-  for (let passed = 1; passed < day; passed++) {
-    at = days.indexOf(DAY_SEPARATOR, at) + 1;
-    if (at === 0) return days.length + 1;
-  }
-  return at;
 }
