@@ -99,7 +99,8 @@ test.each(['sqlite', 'postgres', 'dynamodb'] as const)(
     await run(site, 'log verify --views');
 
     await run(site, 'fold rebuild 0.calls');
-    await untilPasses(() => expectFirstPeriod(180, 2));
+    // A page of DynamoDB does not end with the range, so it also has the group of March.
+    await untilPasses(() => expectFirstPeriod(180, store === 'dynamodb' ? 3 : 2));
   },
 );
 
