@@ -103,3 +103,16 @@ test('TOT-4: "discard" confirms only the revision that it names', () => {
   expect(tableOf({ revision: 3, discard }).fold.discard).toBeUndefined();
   expect(() => tableOf({ discard: true })).toThrow('discard: must name a revision');
 });
+
+test.each([
+  ['rides', { emitted: true }, 'emitted: is only for a table to which a projection emits'],
+  ['a_emitted', { emitted: false }, 'emitted: must be true, or be left out'],
+  ['a_emitted', { emitted: true, partitions: 2 }, 'partitions: cannot be combined with "emitted"'],
+])('the file of %s is refused with %j', (table, file, problem) => {
+  const parsed = parseTenant(
+    '0',
+    new Map([[`tables/${table}.json`, { kind: 'text', text: JSON.stringify(file) }]]),
+    RULES,
+  );
+  expect(parsed).toEqual({ kind: 'bad', problems: [expect.stringContaining(problem)] });
+});
