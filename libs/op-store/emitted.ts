@@ -1,6 +1,14 @@
 // Reads the streams of libs/wire/emitted.ts, for the fold-worker that appends to them and the relay that erases them.
 import { highest } from '@tidemark/kernel';
-import { type EmitCause, type Op, causeIn, emittedListName, emittedTablesIn } from '@tidemark/wire';
+import {
+  type EmitCause,
+  type Op,
+  causeIn,
+  emitStartsIn,
+  emitStartsName,
+  emittedListName,
+  emittedTablesIn,
+} from '@tidemark/wire';
 import type { Gap } from './lifetime.ts';
 import type { OpStore, StreamEnd } from './port.ts';
 
@@ -54,6 +62,12 @@ export const sumErasures = (ends: readonly StreamEnd[]): bigint =>
 export async function readEmittedList(log: Log, stream: string): Promise<{ tables: string[]; head: bigint }> {
   const end = await readEnd(log, emittedListName(stream));
   return { tables: (await findNewest(log, end, ({ value }) => emittedTablesIn(value))) ?? [], head: end.head };
+}
+
+/** Returns from which seq on the table's projections emit, and the head of the stream that says so. */
+export async function readEmitStarts(log: Log, table: string): Promise<{ starts: Map<string, bigint>; head: bigint }> {
+  const end = await readEnd(log, emitStartsName(table));
+  return { starts: (await findNewest(log, end, ({ value }) => emitStartsIn(value))) ?? new Map(), head: end.head };
 }
 
 export async function readEnd(log: Pick<OpStore, 'ends'>, stream: string): Promise<StreamEnd> {

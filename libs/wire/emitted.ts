@@ -1,8 +1,9 @@
 /**
  * How the log holds the records that projections emit (PRJ-5).
  *
- *     0.account_emitted   the records of the projection `account`, as the events of a table
- *     0.usage~emitted     its newest op lists the tables to which the projections of `0.usage` have ever emitted
+ *     0.account_emitted     the records of the projection `account`, as the events of a table
+ *     0.usage~emitted       its newest op lists the tables to which the projections of `0.usage` have ever emitted
+ *     0.usage~emit-starts   its newest op says from which seq on each of them emits, in each stream of `0.usage`
  */
 import type { Op } from './op.ts';
 
@@ -23,6 +24,8 @@ export const emittedTable = (kind: string): string => kind + EMITTED;
 export const mayBeEmitted = (table: string): boolean => table.endsWith(EMITTED);
 
 export const emittedListName = (stream: string): string => `${stream}~emitted`;
+
+export const emitStartsName = (stream: string): string => `${stream}~emit-starts`;
 
 const EVENT = { envelopeVersion: 1, domain: 'event', field: 'body', opType: 'set', site: 0n, author: '' };
 
@@ -47,4 +50,21 @@ export function emittedListOp(opId: string, tables: readonly string[], wallClock
 export function emittedTablesIn(value: string | null | undefined): string[] | null {
   const match = /^\{"tables":\[("[\w-]+_emitted"(?:,"[\w-]+_emitted")*)\]\}$/.exec(value ?? '');
   return match && (JSON.parse(`[${match[1]}]`) as string[]);
+}
+
+export function emitStartsOp(
+  opId: string,
+  starts: ReadonlyMap<string, bigint>,
+  lamport: bigint,
+  wallClock: string,
+): Op {
+  const value = JSON.stringify({ starts: [...starts].map(([name, seq]) => [name, String(seq)]) });
+  return { ...EVENT, opId, targetKind: 'emitted', targetId: 'starts', value, lamport, wallClock, extra: '{}' };
+}
+
+/** Returns the starts in the value of such an op, or null if it is another value. */
+export function emitStartsIn(value: string | null): Map<string, bigint> | null {
+  if (value === null || !value.startsWith('{"starts":[')) return null;
+  const entries = value.matchAll(/\["([^"]+)","(\d{1,19})"\]/g);
+  return new Map(entries.map(([, name, seq]) => [name!, BigInt(seq!)]));
 }

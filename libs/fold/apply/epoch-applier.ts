@@ -72,7 +72,7 @@ export class EpochApplier {
   }
 
   async #advance(stream: string, from: StoredMark, turn: EpochTurn): Promise<EpochProgress> {
-    const { clock, paused, searches } = this.#options;
+    const { clock, paused, saver, searches } = this.#options;
     if (await searches.advance(stream, from)) {
       await this.#options.yieldNow();
       return { kind: 'more', mark: from, ops: 0 };
@@ -80,7 +80,7 @@ export class EpochApplier {
     const endsAtMs = clock.monotonic() + TURN_MS;
     let mark = await this.#resume(stream, from, endsAtMs);
     if (mark === null) return { kind: 'retired', mark: from, ops: 0 };
-    let run = await paused.resume(stream, mark);
+    let run = await paused.resume(stream, mark, saver);
     let ops = 0;
     let hasMoved = false;
     for (let pages = 0; ; pages++) {

@@ -89,6 +89,11 @@ export class PageRun {
     this.#isOpen = this.#gainsByWaiting();
   }
 
+  /** Builds and shown epochs have savers of their own. */
+  get saver(): PageRunOptions['saver'] {
+    return this.#options.saver;
+  }
+
   /** After this the run takes no further page. */
   close(): void {
     this.#isOpen = false;
@@ -123,10 +128,10 @@ export class PageRun {
 
 /** Runs that go on in the next turn of their epoch, so that other streams need not wait for their end. */
 export class PausedRuns {
-  readonly #options: Pick<PageRunOptions, 'clock' | 'saver' | 'folds'>;
+  readonly #options: Pick<PageRunOptions, 'clock' | 'folds'>;
   readonly #runs = new Map<string, PageRun>();
 
-  constructor(options: Pick<PageRunOptions, 'clock' | 'saver' | 'folds'>) {
+  constructor(options: Pick<PageRunOptions, 'clock' | 'folds'>) {
     this.#options = options;
   }
 
@@ -146,11 +151,15 @@ export class PausedRuns {
     return true;
   }
 
-  /** The run that began at this mark, if the mark is still the stored one. */
-  async resume(stream: string, mark: StoredMark): Promise<PageRun | null> {
+  /**
+   * The run that began at this mark, if the mark is still the stored one. The run of a build does not go on after the
+   * switch, because its projections may have paused at a record, and no later turn would resume them.
+   */
+  async resume(stream: string, mark: StoredMark, saver: PageRunOptions['saver']): Promise<PageRun | null> {
     const run = this.#runs.get(keyOf(stream, mark));
     this.#runs.delete(keyOf(stream, mark));
-    return run?.mark.version === mark.version && (await this.#options.saver.isStored(stream, mark)) ? run : null;
+    if (run?.mark.version !== mark.version || run.saver !== saver) return null;
+    return (await saver.isStored(stream, mark)) ? run : null;
   }
 
   clear(): void {

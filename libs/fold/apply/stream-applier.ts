@@ -33,6 +33,7 @@ import type { Emitter } from '../projections/emitter.ts';
 import { withCodeOf } from '../epochs/relabel.ts';
 import { totalsOf } from '../totals/epoch-totals.ts';
 import { OrderedFolds } from '../ordered/ordered-folds.ts';
+import { VoidRecords } from '../ordered/void-records.ts';
 import { emptyWatermark } from '../watermark/watermark.ts';
 import type { Projections } from '../projections/projections.ts';
 import { isEdited, isMixed } from '../reducers/edits.ts';
@@ -142,11 +143,12 @@ export class StreamApplier {
     this.#options = options;
     this.#pageSize = new BatchSize(options.clock, options.pageOpsMax, options.backlogPageOpsMax);
     const { metrics } = options;
-    this.rebuilds = new Rebuilds(options);
-    const folds = new OrderedFolds(options);
+    const voids = new VoidRecords(options);
+    this.rebuilds = new Rebuilds({ ...options, voids });
+    const folds = new OrderedFolds({ ...options, voids });
     this.#folds = folds;
     const shownSaver = new MarkSaver({ ...options, folds });
-    const paused = new PausedRuns({ ...options, folds, saver: shownSaver });
+    const paused = new PausedRuns({ ...options, folds });
     this.#paused = paused;
     const applierOptions = {
       ...options,

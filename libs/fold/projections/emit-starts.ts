@@ -2,10 +2,11 @@
  * Says from which event on an epoch emits (PRJ-5). Its predecessors have judged the events before that.
  *
  * The starts are rows of the kind `(emits) KIND`. The row ANY_KEY has the start of all keys, and shows that the epoch
- * emits. A key has a row of its own if it begins earlier, because it had failed in an earlier epoch.
+ * emits. A key has a row of its own if it begins earlier, because it had failed in an earlier epoch, or later, because
+ * a void was told for a state that was ahead of the others.
  */
 import { highest, lowest } from '@tidemark/kernel';
-import type { StoredMark, Views } from '@tidemark/views';
+import { type Member, NO_NOTES, type StoredMark, type Views } from '@tidemark/views';
 import { I64_MAX } from '@tidemark/wire';
 import { ANY_KEY, failuresOf, mayHaveFailed } from './failures.ts';
 import { type Projections, projectedKinds } from './projections.ts';
@@ -18,6 +19,10 @@ const PREFIX = '(emits) ';
 const FIELD = 'body';
 /** Has the first cause of the records that a restore has lost, for all keys and for each that had caught up. */
 const LOST = 'lost';
+/** In the shown epoch it has the start of the last build that was given up, with that build's epoch as its order. */
+const REPLACED = 'replaced';
+/** In a build it has the seq through which the keys of voided events were told. */
+const SEARCHED = 'searched';
 const PAGE_KEYS = 500;
 
 export const startsKindOf = (kind: string): string => PREFIX + kind;
@@ -32,6 +37,12 @@ export const hasNoStates = (mark: StoredMark): boolean => statesThrough(mark) <=
 /** A build that follows an erasure takes nothing from the shown epoch, whose states had the erased events. */
 export const continues = (build: StoredMark, shown: StoredMark): boolean =>
   (build.notes?.erasedThrough ?? 0n) <= (shown.notes?.erasedThrough ?? 0n);
+
+/** Returns the shown mark as of the seq at which the build has compared the states. Later events are judged again. */
+export function asOfVoids(shown: StoredMark, build: StoredMark): StoredMark {
+  const pausedAt = build.notes?.voidsAt;
+  return pausedAt === undefined ? shown : { ...shown, notes: { ...NO_NOTES, ...shown.notes, pausedAt } };
+}
 
 /** The starts of one projection in the epochs of one stream. */
 export class EmitStarts {
@@ -88,6 +99,27 @@ export class EmitStarts {
     if (changes.length > 0) await this.#views.apply(this.#stream, epoch, changes);
   }
 
+  /** Call it before a build is given up. If `emit` began with that build, it begins there in the next one too. */
+  async passOn(shown: StoredMark, build: StoredMark): Promise<void> {
+    const start = (await this.read(build.epoch))?.(ANY_KEY) ?? (await this.readPassedOn(shown, build));
+    if (start !== null) await this.#writeOfAny(shown.epoch, REPLACED, start, BigInt(build.epoch));
+  }
+
+  /** Returns null unless the build right before this one has passed on its start. A cancelled rollout does not. */
+  async readPassedOn(shown: StoredMark, build: StoredMark): Promise<bigint | null> {
+    const row = await this.#readOfAny(shown.epoch, REPLACED);
+    return row?.version.lamport === BigInt(build.epoch - 1) ? BigInt(row.value) : null;
+  }
+
+  async readSearched(epoch: number): Promise<bigint | 'all'> {
+    const through = BigInt((await this.#readOfAny(epoch, SEARCHED))?.value ?? 0);
+    return through === I64_MAX ? 'all' : through;
+  }
+
+  noteSearched(epoch: number, through: bigint | 'all'): Promise<void> {
+    return this.#writeOfAny(epoch, SEARCHED, through === 'all' ? I64_MAX : through);
+  }
+
   /** Stores in the build what `readUnjudged` returns, and the trace. */
   async handOver(shown: StoredMark, build: StoredMark, yieldNow?: YieldNow): Promise<void> {
     const ofAny = await this.readUnjudged(shown);
@@ -98,8 +130,8 @@ export class EmitStarts {
         const page = await this.#views.documents(this.#stream, kind, after, PAGE_KEYS);
         const keys = page.documents.map(({ id }) => id);
         const starts = (await this.readUnjudged(shown, keys)) ?? ofAny;
-        const earlier = keys.filter((key) => starts(key) < ofAny(ANY_KEY));
-        await this.write(build.epoch, earlier, starts);
+        const differing = keys.filter((key) => starts(key) !== ofAny(ANY_KEY));
+        await this.write(build.epoch, differing, starts);
         after = page.next;
         await yieldNow?.();
       } while (after !== null);
@@ -107,6 +139,15 @@ export class EmitStarts {
     await this.trace.handOver(shown.epoch, build.epoch, yieldNow);
     // After another worker's switch, the pages were those of the wrong epoch.
     if ((await this.#views.mark(this.#stream))?.epoch === shown.epoch) await this.write(build.epoch, [ANY_KEY], ofAny);
+  }
+
+  async #readOfAny(epoch: number, field: string): Promise<Member | undefined> {
+    const rows = await this.#views.registers(this.#stream, epoch, startsKindOf(this.#kind), field, [ANY_KEY]);
+    return rows.get(ANY_KEY);
+  }
+
+  #writeOfAny(epoch: number, field: string, seq: bigint, order = seq): Promise<void> {
+    return this.#views.apply(this.#stream, epoch, [seqChange(startsKindOf(this.#kind), ANY_KEY, field, seq, order)]);
   }
 }
 
@@ -126,7 +167,16 @@ export async function handOverStarts(
   const kinds = emitting?.map(({ kind }) => kind) ?? projectedKinds(build.revisions);
   const shown = kinds.length > 0 ? await views.mark(stream) : null;
   if (shown === null || shown.epoch >= build.epoch || !continues(build, shown)) return;
-  for (const kind of kinds) await new EmitStarts(views, stream, kind).handOver(shown, build, yieldNow);
+  for (const kind of kinds)
+    await new EmitStarts(views, stream, kind).handOver(asOfVoids(shown, build), build, yieldNow);
+}
+
+/** Call it before a build is given up, so that no event is left untold if this worker's code begins another. */
+export async function passOnStarts(views: Views, ours: Projections, stream: string, build: StoredMark): Promise<void> {
+  const emitting = [...ours.of(stream).values()].filter(({ emit }) => emit !== undefined);
+  const shown = emitting.length > 0 ? await views.mark(stream) : null;
+  if (shown === null || shown.epoch >= build.epoch) return;
+  for (const { kind } of emitting) await new EmitStarts(views, stream, kind).passOn(shown, build);
 }
 
 const withAny = (keys: readonly string[]): string[] => [...new Set([ANY_KEY, ...keys])];

@@ -23,7 +23,7 @@ import type { EmittedRecord } from './state-fold.ts';
 export type EmitLog = Pick<OpStore, 'append' | 'appendIf' | 'ends' | 'floor' | 'readAhead'>;
 
 export interface EmittedTablesOptions {
-  /** Returns the log as a writer opens it. It is called only when there is a record. */
+  /** Returns the log as a writer opens it. It is called only when there is something to append. */
   readonly openEmitLog?: (() => Promise<EmitLog>) | undefined;
   readonly timelines?: { readonly base: bigint } | undefined;
   readonly clock: Clock;
@@ -51,6 +51,11 @@ const TABLES_MAX = 10_000;
 export const emittedStreamOf = (source: string, kind: string): string =>
   streamName(parseStreamName(withoutPartition(source))!.tenant, emittedTable(kind));
 
+export async function openToAppend({ openEmitLog }: Pick<EmittedTablesOptions, 'openEmitLog'>): Promise<EmitLog> {
+  if (openEmitLog === undefined) throw new Fault('misconfigured', 'this process does not append to the log');
+  return openEmitLog();
+}
+
 /**
  * Appends records to their tables (PRJ-5). A record's op id comes from its event and its key, so the log drops repeats.
  *
@@ -76,9 +81,8 @@ export class EmittedTables {
     kind: string,
     records: readonly EmittedRecord[],
   ): Promise<AppendedRecords> {
-    const { openEmitLog, timelines, clock } = this.#options;
-    if (openEmitLog === undefined) throw new Fault('misconfigured', 'this process does not append to the log');
-    const log = await openEmitLog();
+    const { timelines, clock } = this.#options;
+    const log = await openToAppend(this.#options);
     // A restore may have lost the table's entry in the list.
     const name = JSON.stringify([source, mark.epoch, kind, String(timelines?.base)]);
     const seen = this.#seen.get(name) ?? (await this.#prepare(log, source, mark, kind));

@@ -1,6 +1,6 @@
 import type { FoldTimelines } from '../epochs/restores.ts';
 import type { Projection } from '../projections/projection.ts';
-import { ACCOUNT, type Entry, ProjectionRig } from './projections.ts';
+import { ACCOUNT, type Deployed, type Entry, ProjectionRig } from './projections.ts';
 
 export const EMITTED = '0.account_emitted';
 
@@ -11,6 +11,17 @@ export function emitting(code = '', members: Partial<Projection<string, Entry>> 
   return { projections: [{ ...ACCOUNT, emit, ...members }] };
 }
 
+export const SILENT = { projections: [ACCOUNT] };
+
+/** It has records where `emitting()` has none, so the op ids do not hide a repeat of history. */
+export const LETTERS = {
+  emit: ({ data }: { data: { key: string; after: string | null } }) => ({ told: `${data.key}${data.after}+` }),
+};
+
+export function voidOf(add: string) {
+  return { where: JSON.stringify({ add }), arrivedFrom: null, arrivedTo: '9999-01-01T00:00:00.000Z' };
+}
+
 /** Returns a wrapper that awaits `disturb` before and after each call. */
 export function disturbedBy(disturb: () => Promise<void>) {
   return <Args extends unknown[], Result>(call: (...args: Args) => Promise<Result>) =>
@@ -19,6 +30,34 @@ export function disturbedBy(disturb: () => Promise<void>) {
 }
 
 export class EmitRig extends ProjectionRig {
+  /** Returns a rig whose worker `old` has folded these entries. */
+  static async running(entries: string, module = emitting()): Promise<EmitRig> {
+    const rig = new EmitRig();
+    rig.start('old', module, 'a');
+    await rig.send(entries);
+    return rig;
+  }
+
+  /** Returns what `told` does afterwards. */
+  async send(entries: string): Promise<string> {
+    await this.post(entries);
+    await this.run();
+    return this.told();
+  }
+
+  async stopAll(): Promise<void> {
+    for (const workerId of this.living.keys()) await this.stop(workerId);
+  }
+
+  /** Replaces all workers, as on one host. `entries` arrive while none runs. */
+  async restart(module: object, digest: string, entries?: string): Promise<Deployed> {
+    await this.stopAll();
+    if (entries) await this.post(entries);
+    const deployed = this.start(digest, module, digest);
+    await this.run();
+    return deployed;
+  }
+
   /** Paused projections wait before each attempt, so this takes more turns. */
   override async run(): Promise<void> {
     for (let round = 0; round < 3; round++) await super.run();

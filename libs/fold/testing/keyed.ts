@@ -34,9 +34,4 @@ export class KeyedRig extends EmitRig {
     await this.append(stream, anEvent(id, this.#sent, { value: JSON.stringify(entry), wallClock }));
     await this.announce(stream);
   }
-
-  async send(entries: string): Promise<void> {
-    await this.post(entries);
-    await this.run();
-  }
 }

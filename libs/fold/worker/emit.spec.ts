@@ -7,48 +7,20 @@ import { moveViews } from '../move/move-views.ts';
 import { repairView, wrongDocuments } from '../operator/verify-view.ts';
 import { checkedReducers } from '../reducers/load.ts';
 import { withBuiltIn } from '../reducers/undeclared.ts';
-import { EMITTED, EmitRig, disturbedBy, emitting } from '../testing/emit.ts';
+import { EMITTED, EmitRig, LETTERS, SILENT, disturbedBy, emitting, voidOf } from '../testing/emit.ts';
 import { ACCOUNT, type Entry, STREAM } from '../testing/projections.ts';
 import { anEvent } from '../testing/rig.ts';
 import { aTotal, replacing } from '../testing/totals.ts';
 
-const SILENT = { projections: [ACCOUNT] };
 /** It takes `!` like any other entry. */
 const TOLERANT = { fold: (state: string | null, { data }: { data: { add?: string } }) => (state ?? '') + data.add };
-/** It has records where `emitting()` has none, so the op ids do not hide a repeat of history. */
-const LETTERS = {
-  emit: ({ data }: { data: { key: string; after: string | null } }) => ({ told: `${data.key}${data.after}+` }),
-};
 const typo = (): never => {
   throw new TypeError('a typo');
 };
 
-async function running(entries: string, module = emitting()): Promise<EmitRig> {
-  const rig = new EmitRig();
-  rig.start('old', module, 'a');
-  await rig.post(entries);
-  await rig.run();
-  return rig;
-}
-
-/** Replaces all workers, as on one host. `entries` arrive while none runs. */
-async function restart(rig: EmitRig, module: object, digest: string, entries?: string) {
-  for (const workerId of rig.living.keys()) await rig.stop(workerId);
-  if (entries) await rig.post(entries);
-  const deployed = rig.start(digest, module, digest);
-  await rig.run();
-  return deployed;
-}
-
-async function send(rig: EmitRig, entries: string): Promise<string> {
-  await rig.post(entries);
-  await rig.run();
-  return rig.told();
-}
-
 describe('PRJ-5: while the code stays the same', () => {
   test('a record becomes an event of the table KIND_emitted, with a document', async () => {
-    const rig = await running('a1 ax b2 a3 b');
+    const rig = await EmitRig.running('a1 ax b2 a3 b');
     expect(rig.told()).toBe('a1 b2 a1x3');
     const { op } = rig.opLog.streams.get(EMITTED)!.ops[1]!;
     expect(op).toMatchObject({
@@ -58,6 +30,19 @@ describe('PRJ-5: while the code stays the same', () => {
     await rig.announce(EMITTED);
     await rig.run();
     expect(await rig.living.get('old')!.read('account_emitted', op.opId, EMITTED)).toEqual({ told: 'b2' });
+  });
+
+  test('a file that says "emitted" turns those documents off, and the records go on', async () => {
+    const rig = await EmitRig.running('a1');
+    await rig.announce(EMITTED);
+    await rig.run();
+    const rules = { table: 'account_emitted', revision: 1, indexed: [], totals: [] };
+    rig.tables.put(EMITTED, { ...rules, documents: false, emitted: true });
+    expect(await rig.send('a2')).toBe('a1 a12');
+    await rig.announce(EMITTED);
+    await rig.run();
+    const { documents } = await rig.views.documents(EMITTED, 'account_emitted', null, 10);
+    expect([await rig.foldedThrough(EMITTED), documents]).toEqual([2n, []]);
   });
 
   test('each record is stored once and in the order of its key, through races, faults and rebuilds', async () => {
@@ -106,32 +91,32 @@ describe('PRJ-5: while the code stays the same', () => {
 
 describe('PRJ-5: no rebuild repeats history', () => {
   test('after a change of code and its rollback, and events of the restart are told', async () => {
-    const rig = await running('a1 ax bx');
-    await restart(rig, emitting('', LETTERS), 'b', 'ay b2');
+    const rig = await EmitRig.running('a1 ax bx');
+    await rig.restart(emitting('', LETTERS), 'b', 'ay b2');
     expect(rig.told()).toBe('a1 a1xy+ bx2+');
-    await restart(rig, emitting(), 'a', 'a3');
+    await rig.restart(emitting(), 'a', 'a3');
     expect([rig.told(), await rig.epochsOf()]).toEqual(['a1 a1xy+ bx2+ a1xy3', [3, undefined]]);
   });
 
   test('in a rolling update, where the new code emits only what the old workers have left', async () => {
-    const rig = await running('a1 ax');
+    const rig = await EmitRig.running('a1 ax');
     const { worker } = rig.start('new', emitting('', LETTERS), 'b');
-    expect(await send(rig, 'ay a2')).toBe('a1 a1xy2');
+    expect(await rig.send('ay a2')).toBe('a1 a1xy2');
     expect(await worker.succession.findHold()).toBeNull();
     // The old worker stalls, and the build passes it.
     rig.living.delete('old');
-    expect(await send(rig, 'az a3')).toBe('a1 a1xy2');
+    expect(await rig.send('az a3')).toBe('a1 a1xy2');
     await rig.stop('old');
     await rig.run();
     expect([rig.told(), await rig.epochsOf()]).toEqual(['a1 a1xy2 a1xy2z+ a1xy2z3+', [2, undefined]]);
   });
 
   test('nor does a rollout emit that is cancelled', async () => {
-    const rig = await running('a1 b!');
+    const rig = await EmitRig.running('a1 b!');
     const old = rig.living.get('old')!;
     rig.living.delete('old');
     rig.start('new', emitting('', { ...LETTERS, ...TOLERANT }), 'b');
-    expect(await send(rig, 'ax a2')).toBe('a1');
+    expect(await rig.send('ax a2')).toBe('a1');
     await rig.stop('new');
     rig.living.set('old', old);
     await rig.run();
@@ -140,15 +125,15 @@ describe('PRJ-5: no rebuild repeats history', () => {
 
   test('after a void that would give old events a record', async () => {
     const module = emitting('', { emit: ({ data }) => (data.after === 'y' ? { told: data.key } : null) });
-    const rig = await running('ax ay bx', module);
+    const rig = await EmitRig.running('ax ay az bx', module);
     rig.setFile(STREAM, { revision: 2, void: [voidOf('x')] });
     await rig.run();
-    expect([await rig.living.get('old')!.read('account', 'a'), await send(rig, 'by')]).toEqual(['y', 'b']);
+    expect([await rig.living.get('old')!.read('account', 'a'), await rig.send('by')]).toEqual(['yz', 'b']);
   });
 
   test('after a move, a verification or a repair', async () => {
-    const rig = await running('a1 a2', SILENT);
-    await restart(rig, emitting(), 'b', 'a3');
+    const rig = await EmitRig.running('a1 a2', SILENT);
+    await rig.restart(emitting(), 'b', 'a3');
     await rig.stop('b');
     await rig.post('a4');
     const { reducers: own, projections } = checkedReducers(emitting(), 'module.ts', ['b']);
@@ -160,7 +145,7 @@ describe('PRJ-5: no rebuild repeats history', () => {
     await moveViews({ source: rig.views, target: views, rules: new ReducedRules(rig.opStore, reducers) });
     expect(rig.told()).toBe('a123');
     rig.start('moved', emitting(), 'b', { views });
-    expect(await send(rig, 'a5')).toBe('a123 a1234 a12345');
+    expect(await rig.send('a5')).toBe('a123 a1234 a12345');
   });
 
   test.each([
@@ -168,15 +153,15 @@ describe('PRJ-5: no rebuild repeats history', () => {
     ['is new', { projections: [{ ...ACCOUNT, kind: 'other' }] }],
     ['is the first of its table', { projections: [] }],
   ])('a projection that %s begins at the present, also if its build takes long', async (_, before) => {
-    const rig = await running(`${'cx c1 '.repeat(20)}a1 b!`, before);
+    const rig = await EmitRig.running(`${'cx c1 '.repeat(20)}a1 b!`, before);
     await rig.stop('old');
     await rig.start('new', emitting('', TOLERANT), 'b').worker.tick();
-    expect(await send(rig, 'a2 b3')).toBe('a12 b!3');
+    expect(await rig.send('a2 b3')).toBe('a12 b!3');
   });
 
   test('empty views emit from the cause of the newest record', async () => {
-    const rig = await running('a1 b1', SILENT);
-    await restart(rig, emitting(), 'b', 'a2');
+    const rig = await EmitRig.running('a1 b1', SILENT);
+    await rig.restart(emitting(), 'b', 'a2');
     await rig.stop('b');
     await rig.post('b2');
     rig.start('second', emitting(), 'b', { views: new MemoryViews() });
@@ -185,7 +170,7 @@ describe('PRJ-5: no rebuild repeats history', () => {
   });
 
   test('after a restore, resent events emit again under their op ids, from the right states', async () => {
-    const lost = await running('a1 a2 a3');
+    const lost = await EmitRig.running('a1 a2 a3');
     const rig = new EmitRig();
     const [events, records] = [STREAM, EMITTED].map((stream) => lost.opLog.streams.get(stream)!.ops);
     await rig.append(STREAM, events![0]!.op);
@@ -217,20 +202,20 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
     ['although it has lost no event', 4, 1, 'a1 b2 a13 a134'],
     ['if it has lost them all', 4, 0, 'a1 b2 a13 a134'],
   ])('%s', async (_, events, records, told) => {
-    const rig = await running('a1 b2 a3 a4');
+    const rig = await EmitRig.running('a1 b2 a3 a4');
     const { read } = await restore(rig, events, records);
     expect([rig.told(), await read('account', 'b')]).toEqual([told, '2']);
   });
 
   test('before those of events that the views had not reached', async () => {
-    const rig = await running('a1 a2');
+    const rig = await EmitRig.running('a1 a2');
     await rig.post('a3');
     await restore(rig, 3, 1);
     expect(rig.told()).toBe('a1 a12 a123');
   });
 
   test('also after a rebuild for another total', async () => {
-    const rig = await running('a1 a2');
+    const rig = await EmitRig.running('a1 a2');
     rig.setFile(STREAM, { revision: 2, totals: [aTotal('other')] });
     await rig.run();
     await restore(rig, 2, 0);
@@ -238,14 +223,14 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
   });
 
   test('also if another total comes with the restore', async () => {
-    const rig = await running('a1 a2');
+    const rig = await EmitRig.running('a1 a2');
     rig.setFile(STREAM, { revision: 2, totals: [aTotal('other')] });
     await restore(rig, 2, 0);
     expect(rig.told()).toBe('a1 a12');
   });
 
   test('also if a rebuild had passed their events already', async () => {
-    const rig = await running(`a1 a2 ${'bx '.repeat(100).trim()}`);
+    const rig = await EmitRig.running(`a1 a2 ${'bx '.repeat(100).trim()}`);
     rig.setFile(STREAM, { revision: 2, totals: [aTotal('other')] });
     while (!(await rig.views.build(STREAM))?.watermark.foldedThrough) await rig.living.get('old')!.worker.tick();
     await restore(rig, 102, 0);
@@ -253,7 +238,7 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
   });
 
   test('in their order, also while a large view is searched for lost ops', async () => {
-    const rig = await running('a1 a2');
+    const rig = await EmitRig.running('a1 a2');
     await rig.stop('old');
     await rig.post('a3');
     const searchRows: typeof rig.views.searchRows = async (_stream, _epoch, _seqs, after) => {
@@ -267,7 +252,7 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
   });
 
   test('also if the worker appends a record before it has heard of the restore', async () => {
-    const rig = await running('a1 a2');
+    const rig = await EmitRig.running('a1 a2');
     await rig.stop('old');
     await rig.post('b3');
     const known = rig.restore({ [EMITTED]: 1 });
@@ -282,7 +267,7 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
   });
 
   test('also if an operator tries to repair the view before any worker has met the restore', async () => {
-    const rig = await running('a1 a2');
+    const rig = await EmitRig.running('a1 a2');
     await rig.stop('old');
     const timelines = rig.restore({ [EMITTED]: 1 });
     const { reducers, projections } = checkedReducers(emitting(), 'module.ts', ['a']);
@@ -290,29 +275,29 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
     const parts = { opStore, views, clock, timelines, projections, reducers: withBuiltIn(reducers) };
     await expect(repairView(parts, STREAM)).rejects.toThrow('start a fold-worker');
     rig.start('restored', emitting(), 'a', { timelines });
-    expect(await send(rig, 'a3')).toBe('a1 a12 a123');
+    expect(await rig.send('a3')).toBe('a1 a12 a123');
   });
 
   test('but none that were erased', async () => {
-    const rig = await running('a! a1 b2');
-    await restart(rig, emitting('', TOLERANT), 'b', 'b3');
+    const rig = await EmitRig.running('a! a1 b2');
+    await rig.restart(emitting('', TOLERANT), 'b', 'b3');
     await rig.opStore.erase(EMITTED);
-    expect(await send(rig, 'b4')).toBe('b234');
+    expect(await rig.send('b4')).toBe('b234');
     await restore(rig, 5, 0, emitting('', TOLERANT), 'b');
     expect(rig.told()).toBe('b234');
   });
 
   test('but none that were erased right after a key had caught up', async () => {
-    const rig = await running('a! a1 b2');
-    await restart(rig, emitting('', TOLERANT), 'b');
+    const rig = await EmitRig.running('a! a1 b2');
+    await rig.restart(emitting('', TOLERANT), 'b');
     await rig.opStore.erase(EMITTED);
-    expect(await send(rig, 'b4')).toBe('b24');
+    expect(await rig.send('b4')).toBe('b24');
     await restore(rig, 4, 0, emitting('', TOLERANT), 'b');
     expect(rig.told()).toBe('b24');
   });
 
   test('but none if their table is erased again after the restore', async () => {
-    const rig = await running('a1 a2 a3');
+    const rig = await EmitRig.running('a1 a2 a3');
     await rig.stop('old');
     // The backup has one record. It is older than an erasure, which the operator repeats.
     const timelines = rig.restore({ [EMITTED]: 1 });
@@ -322,19 +307,19 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
     await rig.announce(STREAM);
     rig.start('restored', emitting(), 'a', { timelines });
     await rig.run();
-    expect(await send(rig, 'a4')).toBe('a1234');
+    expect(await rig.send('a4')).toBe('a1234');
   });
 
   test('and those with which a repaired key has caught up', async () => {
-    const rig = await running('a! a1 b2');
-    await restart(rig, emitting('', TOLERANT), 'b');
+    const rig = await EmitRig.running('a! a1 b2');
+    await rig.restart(emitting('', TOLERANT), 'b');
     await restore(rig, 3, 1, emitting('', TOLERANT), 'b');
     expect(rig.told()).toBe('b2 a!1');
   });
 
   test('also after further rebuilds', async () => {
-    const rig = await running('a! a1 b2');
-    await restart(rig, emitting('', TOLERANT), 'b');
+    const rig = await EmitRig.running('a! a1 b2');
+    await rig.restart(emitting('', TOLERANT), 'b');
     rig.setFile(STREAM, { revision: 2, totals: [aTotal('other')] });
     await rig.run();
     rig.setFile(STREAM, { revision: 3, totals: [aTotal('third')] });
@@ -344,27 +329,27 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
   });
 
   test('but none for an event that other code has judged', async () => {
-    const rig = await running('a1 ax');
-    await restart(rig, emitting('', LETTERS), 'b', 'ay');
+    const rig = await EmitRig.running('a1 ax');
+    await rig.restart(emitting('', LETTERS), 'b', 'ay');
     await restore(rig, 3, 1, emitting('', LETTERS), 'b');
     expect(rig.told()).toBe('a1 a1xy+');
   });
 
   test('other code that comes with the restore judges the events from that of the first lost record on', async () => {
-    const rig = await running('a1 ax bx a2 by');
+    const rig = await EmitRig.running('a1 ax bx a2 by');
     await restore(rig, 5, 1, emitting('', LETTERS), 'b');
     expect(rig.told()).toBe('a1 a1x2+ bxy+');
   });
 
   test('also if it has other keys', async () => {
-    const rig = await running('a1 a2 b3');
+    const rig = await EmitRig.running('a1 a2 b3');
     await restore(rig, 3, 1, emitting('', { key: ({ data }: { data: Entry }) => data.account!.toUpperCase() }), 'b');
     expect(rig.told()).toBe('a1 A12 B3');
   });
 
   test.each([undefined, 'ay'])('also code that came after the backup, with the later events %s', async (later) => {
-    const rig = await running('a1 ax a2');
-    await restart(rig, emitting('', LETTERS), 'b', later);
+    const rig = await EmitRig.running('a1 ax a2');
+    await rig.restart(emitting('', LETTERS), 'b', later);
     rig.setFile(STREAM, { revision: 2, totals: [aTotal('other')] });
     await rig.run();
     await restore(rig, 3, 1, emitting('', LETTERS), 'b');
@@ -372,14 +357,14 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
   });
 
   test('also for a key that had caught up under earlier code', async () => {
-    const rig = await running('a! a1 b2 bx');
-    await restart(rig, emitting('', TOLERANT), 'b');
+    const rig = await EmitRig.running('a! a1 b2 bx');
+    await rig.restart(emitting('', TOLERANT), 'b');
     await restore(rig, 4, 1, emitting('', { ...TOLERANT, ...LETTERS }), 'c');
     expect(rig.told()).toBe('b2 a!1+');
   });
 
   test('after a void, from the states without its events', async () => {
-    const rig = await running('a1 ax a2 a3');
+    const rig = await EmitRig.running('a1 ax a2 a3');
     rig.setFile(STREAM, { revision: 2, void: [voidOf('x'), voidOf('2')] });
     await rig.run();
     await restore(rig, 4, 1);
@@ -393,8 +378,8 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
     const options = { views: replacing(rig.views, { documents }), pageOpsMax: 500 };
     const entries = Array.from({ length: 450 }, (_, nth) => `${String.fromCodePoint(0x4e00 + nth)}1`);
     rig.start('old', emitting(), 'a', options);
-    for (const entry of entries.splice(0, 9)) await send(rig, entry);
-    const told = await send(rig, entries.join(' '));
+    for (const entry of entries.splice(0, 9)) await rig.send(entry);
+    const told = await rig.send(entries.join(' '));
     rig.setFile(STREAM, { revision: 2, totals: [aTotal('other')] });
     await rig.run();
     await rig.stop('old');
@@ -419,17 +404,17 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
   });
 
   test('while a restore that has lost nothing causes no rebuild', async () => {
-    const rig = await running('a1 a2');
+    const rig = await EmitRig.running('a1 a2');
     await restore(rig, 2, 2);
-    expect([await send(rig, 'a3'), await rig.epochsOf()]).toEqual(['a1 a12 a123', [1, undefined]]);
+    expect([await rig.send('a3'), await rig.epochsOf()]).toEqual(['a1 a12 a123', [1, undefined]]);
   });
 
   test('where ops were deleted they cannot, so reads and records wait until the loss is accepted', async () => {
-    const rig = await running('a1 a2');
+    const rig = await EmitRig.running('a1 a2');
     rig.opLog.floors.set(STREAM, 1n);
     const { read, operator, worker } = await restore(rig, 2, 1);
     const cause = /a restore has lost records .* from seq 2 on.* tidemark fold rebuild 0.events --accept-loss/;
-    expect([await send(rig, 'a3'), await read('account', 'a')]).toEqual(['a1', expect.stringMatching(cause)]);
+    expect([await rig.send('a3'), await read('account', 'a')]).toEqual(['a1', expect.stringMatching(cause)]);
     expect(worker.status().mismatches).toEqual([expect.stringMatching(cause)]);
     await operator.acceptRebuild(STREAM);
     await rig.run();
@@ -440,7 +425,7 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
     ['only those of lost events', 2, ['after seq 2']],
     ['others too', 1, ['after seq 2', 'from seq 2 on']],
   ])('where ops were deleted and %s are lost, each loss is accepted by itself', async (_, records, causes) => {
-    const rig = await running('a1 a2 a3');
+    const rig = await EmitRig.running('a1 a2 a3');
     rig.opLog.floors.set(STREAM, 1n);
     const { read, operator } = await restore(rig, 2, records);
     for (const cause of causes) {
@@ -453,38 +438,38 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
 
 describe('PRJ-5: a refused state emits nothing, and its repair emits what was held back', () => {
   test('a key that has failed in fold', async () => {
-    const rig = await running('a1 a! a2 b1');
+    const rig = await EmitRig.running('a1 a! a2 b1');
     expect(rig.told()).toBe('a1 b1');
-    await restart(rig, emitting('+', TOLERANT), 'b', 'a3');
+    await rig.restart(emitting('+', TOLERANT), 'b', 'a3');
     expect(rig.told()).toBe('a1 b1 a1!2+ a1!23+');
   });
 
   test('a key whose event is voided', async () => {
-    const rig = await running('a1 a! a2 b1');
+    const rig = await EmitRig.running('a1 a! a2 b1');
     rig.setFile(STREAM, { revision: 2, void: [voidOf('!')] });
-    expect(await send(rig, 'a3')).toBe('a1 b1 a12 a123');
+    expect(await rig.send('a3')).toBe('a1 b1 a12 a123');
   });
 
   test('states that still have a voided event, while their rebuild runs', async () => {
     const module = emitting('', {
       emit: ({ data: { after } }) => (['x1', '1', '2'].includes(after!) ? { told: after } : null),
     });
-    const rig = await running(`${'cy '.repeat(60)}ax bx`, module);
+    const rig = await EmitRig.running(`${'cy '.repeat(60)}ax bx`, module);
     rig.setFile(STREAM, { revision: 2, void: [voidOf('x')] });
-    expect(await send(rig, 'b2 a1')).toBe('2 1');
+    expect(await rig.send('b2 a1')).toBe('2 1');
   });
 
   test('a key that has failed in emit', async () => {
-    const rig = await running('a1 a2', emitting('', { emit: typo }));
+    const rig = await EmitRig.running('a1 a2', emitting('', { emit: typo }));
     expect(await rig.living.get('old')!.read('account', 'a')).toMatch(/lacks the event "e1".*a typo/);
-    await restart(rig, emitting(), 'b');
+    await rig.restart(emitting(), 'b');
     expect(rig.told()).toBe('a1 a12');
   });
 
   test('a kind after an event whose keys are unknown', async () => {
-    const rig = await running('a1  a2 b1');
-    expect(await send(rig, 'b2')).toBe('a1');
-    await restart(rig, emitting('', { key: ({ data }: { data: Entry }) => data.account ?? null }), 'b');
+    const rig = await EmitRig.running('a1  a2 b1');
+    expect(await rig.send('b2')).toBe('a1');
+    await rig.restart(emitting('', { key: ({ data }: { data: Entry }) => data.account ?? null }), 'b');
     expect(rig.told()).toBe('a1 a12 b1 b12');
   });
 
@@ -494,18 +479,18 @@ describe('PRJ-5: a refused state emits nothing, and its repair emits what was he
   ])(
     'a revision whose %s fails on old events holds back no history, and loses no earlier failure',
     async (_, broken) => {
-      const rig = await running('ax b1 b! b2');
-      await restart(rig, emitting('', broken), 'b', 'ay');
-      await restart(rig, emitting('', broken), 'c');
-      await restart(rig, emitting('', { ...TOLERANT, ...LETTERS }), 'd');
+      const rig = await EmitRig.running('ax b1 b! b2');
+      await rig.restart(emitting('', broken), 'b', 'ay');
+      await rig.restart(emitting('', broken), 'c');
+      await rig.restart(emitting('', { ...TOLERANT, ...LETTERS }), 'd');
       expect(rig.told()).toBe('b1 b1!+ b1!2+ axy+');
     },
   );
 
   test('a table whose file does not state "ordered"', async () => {
-    const rig = await running('a1');
+    const rig = await EmitRig.running('a1');
     rig.setFile(STREAM, { ordered: undefined });
-    expect([await send(rig, 'a2 b1'), await rig.countedEvents()]).toEqual(['a1', 3]);
+    expect([await rig.send('a2 b1'), await rig.countedEvents()]).toEqual(['a1', 3]);
     rig.setFile(STREAM);
     await rig.run();
     expect(rig.told()).toBe('a1 a12 b1');
@@ -515,8 +500,8 @@ describe('PRJ-5: a refused state emits nothing, and its repair emits what was he
 describe('PRJ-5: a worker that cannot emit says why, pauses its projections, and loses no record', () => {
   async function expectPause(rig: EmitRig, reason: RegExp, repair: () => unknown): Promise<void> {
     const [{ worker, read }] = rig.living.values() as unknown as [ReturnType<EmitRig['start']>];
-    await send(rig, 'a1 a2 b1');
-    expect([await rig.countedEvents(), worker.status().pending]).toEqual([3, 0]);
+    await rig.send('a1 a2 b1');
+    expect([await rig.countedEvents(), worker.status().stuck]).toEqual([3, []]);
     expect(worker.status().mismatches).toEqual([expect.stringMatching(reason)]);
     expect(await read('account', 'a')).toMatch(reason);
     await repair();
@@ -555,7 +540,7 @@ describe('PRJ-5: a worker that cannot emit says why, pauses its projections, and
     const log = { info() {}, warn: jest.fn() };
     const openEmitLog = () => Promise.reject(new Fault('unavailable', 'down'));
     const { worker } = rig.start('worker', { projections }, 'a', { log, openEmitLog });
-    await send(rig, 'a1');
+    await rig.send('a1');
     log.warn.mockClear();
     await rig.run();
     expect(log.warn).not.toHaveBeenCalled();
@@ -566,11 +551,7 @@ describe('PRJ-5: a worker that cannot emit says why, pauses its projections, and
     const rig = new EmitRig();
     const openEmitLog = jest.fn();
     const { read } = rig.start('worker', SILENT, 'a', { openEmitLog });
-    await send(rig, 'a1');
+    await rig.send('a1');
     expect([await read('account', 'a'), openEmitLog.mock.calls]).toEqual(['1', []]);
   });
 });
-
-function voidOf(add: string) {
-  return { where: JSON.stringify({ add }), arrivedFrom: null, arrivedTo: '9999-01-01T00:00:00.000Z' };
-}

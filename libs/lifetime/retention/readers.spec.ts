@@ -42,12 +42,15 @@ async function openFolded(
   notes: Partial<MarkNotes>,
   flush = async (): Promise<void> => {},
   prepare = async (_: Rig): Promise<unknown> => null,
+  buildNotes?: Partial<MarkNotes>,
 ): Promise<() => Promise<bigint>> {
   const rig = await new Rig(sqlitePlace()).open();
   await prepare(rig);
   await rig.push(9, 'op', 's');
   await rig.retain({ streams: ['s'], ops: 100 });
-  const state = { stream: 's', mark: { watermark: { foldedThrough: 9n }, notes }, build: null } as ViewState;
+  const watermark = { foldedThrough: 9n };
+  const build = buildNotes ? { watermark, notes: buildNotes } : null;
+  const state = { stream: 's', mark: { watermark, notes }, build } as ViewState;
   const views = { marks: async (after: string | null) => (after === null ? [state] : []), marksOf: async () => [] };
   const reporter = new FoldReporter(rig.parts, 'f', { ...views, flush });
   return async () => {
@@ -61,6 +64,14 @@ test.each([
   [0n, { lostCommits: { from: 5n, to: 7n } }],
 ])('LIF-28: a fold releases %p ops to retention if its mark notes %p', async (through, notes) => {
   const report = await openFolded(notes);
+  expect([await report(), await report()]).toEqual([0n, through]);
+});
+
+test.each([
+  [9n, {}],
+  [0n, { tellsVoids: true } as const],
+])('PRJ-5: a fold releases %p ops to retention if its build notes %p', async (through, notes) => {
+  const report = await openFolded({}, undefined, undefined, notes);
   expect([await report(), await report()]).toEqual([0n, through]);
 });
 

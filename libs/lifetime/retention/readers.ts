@@ -206,6 +206,7 @@ export class FoldReporter {
     const neededAfter = ({ watermark, notes }: StoredMark) => notes?.pausedAt ?? watermark.foldedThrough;
     for (const { stream, mark, build } of page)
       reached.set(stream, lowest(neededAfter(mark), neededAfter(build ?? mark)));
+    for (const { stream, build } of page) if (build?.notes?.tellsVoids) reached.set(stream, 0n);
     // After lost commits, the rebuild that repairs the view needs all ops.
     for (const { stream, mark } of page) if (awaitsTimeline(mark, this.#base)) reached.set(stream, 0n);
     const reportedIn = ({ folds }: StreamLifetime) => folds.find((fold) => fold.name === name)?.through ?? 0n;

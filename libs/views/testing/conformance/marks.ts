@@ -240,6 +240,8 @@ export const markCases: readonly ConformanceCase<ViewsHarness>[] = [
         caughtUp: { through: 2n ** 53n + 1n, lacking: 2 },
         lostCommits: { from: 3n, to: 2n ** 53n + 1n },
         recordsLostFrom: 2n ** 53n + 1n,
+        tellsVoids: true,
+        voidsAt: 2n ** 53n + 1n,
         firstFailures: new Map([['order', '\u0001"😀']]),
       };
       await views.saveMark(STREAM, EPOCH, NOTHING_FOLDED, 0, REVISIONS, notes);

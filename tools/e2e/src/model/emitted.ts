@@ -8,11 +8,16 @@ import { type Entry, type Model, countedSales, entriesOf, shownOf } from './mode
 const hasRecord = (amount: number, version: number): boolean => amount % 3 !== version % 3;
 
 /** The source of `emit`. A sale that deletes its state has no record. */
-export const emitOf = (version: number): string => `({ data: { key, after } }) =>
+export const emitOf = (version: number): string => `({ id, data: { key, before, after } }) =>
+      id.startsWith("tidemark:void:") ? { customer: key, amount: 0, void: id, before, after } :
       after && after.at(-1) % 3 !== ${version % 3} ? { customer: key, amount: after.at(-1), version: ${version} } : null`;
 
 interface EmittedRecord extends Entry {
   readonly version: number;
+  /** Only the record of a void has these, and it lacks the version. */
+  readonly void?: string;
+  readonly before?: unknown;
+  readonly after?: unknown;
 }
 
 /** What was known at the last check. */
@@ -91,6 +96,12 @@ export class Emitted {
       if (at < from) continue;
       const { amount, customer, version } = record;
       const named = `the record ${JSON.stringify(record)}`;
+      if (record.void !== undefined) {
+        assert.notDeepEqual(record.before, record.after, `${named} tells no change`);
+        const first = records.findIndex((other) => other.void === record.void && other.customer === customer);
+        assert.equal(first, at, `${named} is stored twice`);
+        continue;
+      }
       assert.equal(open[placeOf(record)]?.customer, customer, `${named} repeats history, or its sale is gone`);
       assert.ok(this.#versions.includes(version) && hasRecord(amount, version), `${named} is from other code`);
       const before = records.slice(0, at).filter((other) => other.customer === customer);

@@ -1,5 +1,5 @@
 import type { FeedBatch } from '@tidemark/feed';
-import type { OpStore } from '@tidemark/op-store';
+import type { FencedOp, OpStore } from '@tidemark/op-store';
 import type { FoldRules } from '@tidemark/tables';
 import type { Revisions, StoredMark, ViewChange, Views, WatermarkState } from '@tidemark/views';
 import { rewriting } from '../mutants/rewriting.ts';
@@ -217,6 +217,16 @@ function forgettingStarts(parts: WorkerParts): WorkerParts {
   return { ...parts, views: proxied(views, { registers }) };
 }
 
+/** Changes the ops of a void's records before they are appended. */
+function changingVoidRecords(change: (op: FencedOp, process: SimProcess) => FencedOp) {
+  return (parts: WorkerParts, process: SimProcess): WorkerParts => {
+    const { opStore } = parts;
+    const changed = (op: FencedOp): FencedOp => (op.value?.includes('"before":') ? change(op, process) : op);
+    const append: OpStore['append'] = (stream, ops) => opStore.append(stream, ops.map(changed));
+    return { ...parts, opStore: proxied(opStore, { append }) };
+  };
+}
+
 export const STATES_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
   'seq of a state unchecked': {
     meddle: (parts) => blindToSeqs(parts, SOURCE),
@@ -252,6 +262,16 @@ export const STATES_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
     meddle: reversingRecords,
     caughtIn: 'fold-emits',
     caught: /PRJ-5: .* has its record after/,
+  },
+  "a void's op id differs by worker": {
+    meddle: changingVoidRecords((op, { name }) => ({ ...op, opId: op.opId + name })),
+    caughtIn: 'fold-emits-voided',
+    caught: /PRJ-5: .* has a second record of the void/,
+  },
+  "a void's op id lacks the key": {
+    meddle: changingVoidRecords((op) => ({ ...op, opId: 'void' })),
+    caughtIn: 'fold-emits-voided',
+    caught: /PRJ-5: .* has no record of the void/,
   },
   'history emitted again': {
     meddle: forgettingStarts,

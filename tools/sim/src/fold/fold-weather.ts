@@ -40,6 +40,8 @@ export interface WorkerAnomalies {
   erasure: number;
   /** Records of `emit` that were stored. */
   emitted: number;
+  /** Records of voids that were stored. */
+  voidTold: number;
   /** A writer of the ADD era stored an op below a mark, after its grace. */
   late: number;
   /** A seq was taken and never used. */
@@ -57,6 +59,7 @@ export const noWorkerAnomalies = (): WorkerAnomalies => ({
   rebuild: 0,
   erasure: 0,
   emitted: 0,
+  voidTold: 0,
   late: 0,
   burned: 0,
   poison: 0,

@@ -7,12 +7,18 @@ import { anOp } from '../some-op.ts';
 export const TABLE = 'rides';
 const CUSTOMERS = 7;
 const VOIDED = 'c0';
-const VOID: VoidRule = { where: `{"customer":"${VOIDED}"}`, arrivedFrom: null, arrivedTo: '2027-01-01T00:00:00.000Z' };
+/** Rides from this fare on are voided too, so that other customers keep a part of theirs. */
+const VOIDED_FARE = 800;
+const VOIDS: VoidRule[] = [{ customer: VOIDED }, { fare: { gte: VOIDED_FARE } }].map((where) => ({
+  where: JSON.stringify(where),
+  arrivedFrom: null,
+  arrivedTo: '2027-01-01T00:00:00.000Z',
+}));
+
+/** Whether the stream is a table of emitted records, or another one that only `emit` appends to. */
+export const isOfEmit = (stream: string): boolean => /(emitted|~emit-starts)$/.test(stream);
 
 /** An event whose fare has two digits after the point. */
-/** Whether the stream is a table of emitted records, or the list of such tables. */
-export const isOfEmit = (stream: string): boolean => stream.endsWith('emitted');
-
 export function randomRide(choices: Choices, opId: string): Op {
   const value = `{"customer":"c${choices.pick(CUSTOMERS)}","fare":${choices.pick(1000)}.${choices.pick(10)}5}`;
   return anOp({ opId, domain: 'event', targetKind: TABLE, targetId: opId, field: 'body', opType: 'set', value });
@@ -36,7 +42,7 @@ export function simTables(streams: readonly string[], revision: number, voids: b
     indexed: [],
     ordered: true,
     totals,
-    ...(voids && revision > 0 && { void: [VOID] }),
+    ...(voids && revision > 0 && { void: VOIDS }),
   };
   return {
     rulesOf: (stream) => (isOfEmit(stream) ? null : rules),
@@ -93,8 +99,15 @@ export async function problemOfTotals(
 
 /** Returns the rides that the epoch has not voided. */
 export function countedRides(ops: ReadonlyMap<bigint, Op>, mark: StoredMark, voids: boolean): Ride[] {
+  return ridesIn(ops, hasVoids(mark, voids));
+}
+
+/** `voids` is that of the plan. */
+export const hasVoids = (mark: StoredMark, voids: boolean): boolean => voids && totalsRevisionOf(mark) > 0;
+
+export function ridesIn(ops: ReadonlyMap<bigint, Op>, withoutVoided: boolean): Ride[] {
   const all = [...ops].flatMap(([seq, op]) => (op.domain === 'event' ? [rideOf(seq, op)] : []));
-  return voids && totalsRevisionOf(mark) > 0 ? all.filter(({ customer }) => customer !== VOIDED) : all;
+  return withoutVoided ? all.filter(({ customer, cents }) => customer !== VOIDED && cents < 100 * VOIDED_FARE) : all;
 }
 
 /** Whether the mark itself says that its totals may lack an op which came late. */

@@ -15,6 +15,7 @@ const SEEDS: Readonly<Record<string, readonly number[]>> = {
   'fold-edits': [1, 2, 153],
   'fold-emits': [1, 3],
   'fold-emits-edited': [4, 26, 27],
+  'fold-emits-voided': [1, 2],
   'fold-emits-erased': [1, 83],
 };
 
@@ -29,8 +30,8 @@ test(
       expect(failures).toEqual([]);
       addFoldCounts(counts, anomalies);
     }
-    const { crash, pause, upgrade, late, burned, erasure, emitted } = counts;
-    const met = { crash, pause, upgrade, late, burned, erasure, emitted };
+    const { crash, pause, upgrade, late, burned, erasure, emitted, voidTold } = counts;
+    const met = { crash, pause, upgrade, late, burned, erasure, emitted, voidTold };
     expect(Object.entries(met).filter(([, count]) => count === 0)).toEqual([]);
   },
   HANG_MS,
