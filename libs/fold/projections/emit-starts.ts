@@ -11,6 +11,7 @@ import { I64_MAX } from '@tidemark/wire';
 import { ANY_KEY, failuresOf, mayHaveFailed } from './failures.ts';
 import { type Projections, projectedKinds } from './projections.ts';
 import { RecordTrace, type TracedRecord, type YieldNow, seqChange } from './record-trace.ts';
+import { droppingVanished } from './vanished-keys.ts';
 
 /** Returns the seq of the first event of a key. */
 export type Starts = (key: string) => bigint;
@@ -124,6 +125,8 @@ export class EmitStarts {
   async handOver(shown: StoredMark, build: StoredMark, yieldNow?: YieldNow): Promise<void> {
     const ofAny = await this.readUnjudged(shown);
     if (ofAny === null) return;
+    const epochs = { shown, build, through: statesThrough(build) };
+    const dropVanished = droppingVanished(this.#views, this.#stream, this.#kind, epochs);
     for (const kind of [failuresOf(this.#kind), startsKindOf(this.#kind)]) {
       let after: string | null = null;
       do {
@@ -131,12 +134,14 @@ export class EmitStarts {
         const keys = page.documents.map(({ id }) => id);
         const starts = (await this.readUnjudged(shown, keys)) ?? ofAny;
         const differing = keys.filter((key) => starts(key) !== ofAny(ANY_KEY));
-        await this.write(build.epoch, differing, starts);
+        const kept = await dropVanished(differing.map((key) => ({ key, cause: starts(key) })));
+        const keptKeys = kept.map(({ key }) => key);
+        await this.write(build.epoch, keptKeys, starts);
         after = page.next;
         await yieldNow?.();
       } while (after !== null);
     }
-    await this.trace.handOver(shown.epoch, build.epoch, yieldNow);
+    await this.trace.handOver(shown.epoch, build.epoch, yieldNow, dropVanished);
     // After another worker's switch, the pages were those of the wrong epoch.
     if ((await this.#views.mark(this.#stream))?.epoch === shown.epoch) await this.write(build.epoch, [ANY_KEY], ofAny);
   }

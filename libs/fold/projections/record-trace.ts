@@ -6,6 +6,7 @@
 import { hash } from 'node:crypto';
 import { highest } from '@tidemark/kernel';
 import type { RegisterChange, Views } from '@tidemark/views';
+import type { DropVanished } from './vanished-keys.ts';
 
 /** Each member is a seq of the emitted table. */
 export interface TraceEnds {
@@ -84,11 +85,11 @@ export class RecordTrace {
   }
 
   /** Copies what the build lacks of the shown epoch's trace. That also merges small rows. */
-  async handOver(shownEpoch: number, buildEpoch: number, yieldNow?: YieldNow): Promise<void> {
+  async handOver(shownEpoch: number, buildEpoch: number, yieldNow?: YieldNow, drop?: DropVanished): Promise<void> {
     const ends = await this.readEnds(shownEpoch);
     const { newest: copied = 0n } = await this.readEnds(buildEpoch);
     for await (const records of this.readRecords(copied, ends)) {
-      await this.add(buildEpoch, {}, records);
+      await this.add(buildEpoch, {}, (await drop?.(records)) ?? records);
       await yieldNow?.();
     }
     await this.add(buildEpoch, ends);
