@@ -7,10 +7,11 @@ import type { LifetimeOptions } from '../options.ts';
 import { goneThrough } from '../pages.ts';
 import { fileOf, folderOf, lineOf, opIn, rangeOf, SegmentDraft, type SegmentText } from '../read/segment.ts';
 import { checkSegment, readSegment, readUnlessReplaced, readUnlisted } from '../read/segment-cache.ts';
+import { isReplacementNote, noteReplacement } from '../read/segment-versions.ts';
 import { wholeLog } from '../read/whole-log.ts';
 import { listedFiles, purgeAgain } from '../retention/listed-files.ts';
 import { printsOf } from '../retention/sweep.ts';
-import { isReplacementNote, noteReplacement, relist } from './replaced-files.ts';
+import { relist } from './replaced-files.ts';
 import type { OpsBySeq } from './rows.ts';
 
 const PAGE_OPS = 500;

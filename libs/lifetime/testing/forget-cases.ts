@@ -254,6 +254,8 @@ const restoreCases: readonly LifetimeCase[] = [
       await rig.retain(ARCHIVE);
       await forget(rig, 's', [2, 6, 13]);
       await forget(rig, 's', [4]);
+      // A fold-worker may read the copy before a relay has started on it.
+      expect(await (await rig.beside(copy)).ids()).toEqual(idsOf(10));
       const restored = await restore(rig, copy);
       expect([await restored.ids(), await restored.findings()]).toEqual([idsOf(10), []]);
       expect((await recoverAll(restored)).appended).toBe(6);
