@@ -65,6 +65,12 @@ export function partitionOfKey(table: string, key: string, partitions: number): 
   return partitionName(table, 1 + (Number.parseInt(key.slice(0, 8), 16) % partitions), partitions);
 }
 
+/** In the key of a projection, a slash ends the partition key. So a sender's own slashes are stored in this form. */
+export const escapeSlashes = (sent: string): string => sent.replaceAll('/', '%2F');
+
+/** The partition key to which a key of a projection belongs: `o-1` for both `o-1` and `o-1/tea`. */
+export const ownerOf = (key: string): string => key.split('/', 1)[0]!;
+
 /** A queue is named after a tenant or a partition. The id of a tenant has no dot, and needs no escapes. */
 export function tenantOfQueue(queue: string): string {
   return parsePartitionName(queue) === null ? queue : queue.slice(0, queue.indexOf('.'));

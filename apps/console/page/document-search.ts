@@ -1,3 +1,4 @@
+import { escapeSlashes } from '@tidemark/wire/partitions';
 import { type Found, type List, PAGES_MAX, path, type Refusal, search, withQuery } from './api.ts';
 import { searchFailures } from './failures.tsx';
 import { type Document, documentsOf, fetchIfExists } from './folded.ts';
@@ -72,7 +73,7 @@ async function findEventsOfKey({ stream, kind, text, after }: Wanted): Promise<S
 }
 
 /** The start of the ids of a partition key, such as `["o-1","e8"]`. */
-const idPrefixOf = (key: string): string => `[${JSON.stringify(key.replaceAll('/', '%2F'))},`;
+const idPrefixOf = (key: string): string => `[${JSON.stringify(escapeSlashes(key))},`;
 
 /** The address of the ops of a partition key. */
 export const opsOfKeyUrl = (partition: string, key: string): string =>

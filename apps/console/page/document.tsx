@@ -1,3 +1,4 @@
+import { ownerOf } from '@tidemark/wire/partitions';
 import type { ProjectionState } from '@tidemark/wire/responses';
 import { exchange, path, withQuery } from './api.ts';
 import { listFields, recordOf } from './columns.ts';
@@ -6,7 +7,6 @@ import { Doubt, Failures, fetchFailure, idText } from './failures.tsx';
 import { type Document, fetchTableFile, lastSeqOf } from './folded.ts';
 import { Json } from './json.tsx';
 import { opsBetween } from './log.ts';
-import { ownerOf } from './names.ts';
 import { failedOf, projectionOf, useProjections } from './projections.tsx';
 import { isSettled, useLoad } from './state.ts';
 import { jsonText, parseJson, plainText } from './text.ts';

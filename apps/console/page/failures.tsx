@@ -1,10 +1,10 @@
 import { REIMPORT_FIX } from '@tidemark/kernel/texts';
+import { ownerOf } from '@tidemark/wire/partitions';
 import type { ProjectionStates } from '@tidemark/wire/responses';
 import { path, search, type Skipped } from './api.ts';
 import { valueAt } from './columns.ts';
 import { type Document, documentsOf, fetchIfExists, fetchTableFile, lastSeqOf, stampOf } from './folded.ts';
 import { opsBetween } from './log.ts';
-import { ownerOf } from './names.ts';
 import { useChanging, useLoad } from './state.ts';
 import { counted } from './text.ts';
 import { formatVoidCommand } from './void-command.ts';

@@ -20,9 +20,6 @@ export function topicOf(stream: string): { tenant: string; table: string } | nul
 /** Whether the documents of this kind are the events of the stream's table. */
 export const isRecords = (stream: string, kind: string): boolean => kind === topicOf(stream)?.table;
 
-/** The partition key to which a state of a keyed table belongs: `o-1` for both `o-1` and `o-1/tea`. */
-export const ownerOf = (key: string): string => key.split('/', 1)[0]!;
-
 /** The rejected records of a table are the events of the table with this ending. */
 export const REJECTED = '_rejected';
 

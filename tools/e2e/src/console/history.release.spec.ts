@@ -7,6 +7,7 @@ export default { projections: [
   { kind: 'order', table: 'orders', key: ({ data }) => data.order, fold },
   { kind: 'line', from: 'order', key: ({ data }) => data.key + '/tea', fold: (_, { data }) => data.after },
   { kind: 'parcel', table: 'parcels', key: ({ data }) => data.order, fold },
+  { kind: 'repo', table: 'pushes', key: ({ data }) => data.order, fold },
   { kind: 'quiet', table: 'hidden', key: ({ data }) => data.order, fold },
 ] };`;
 const KEYED = { partitions: 4, partition_key: 'order' };
@@ -15,6 +16,7 @@ const TABLES = {
   orders: KEYED,
   hidden: { ...KEYED, documents: false },
   parcels: { ordered: true, schema: { properties: { grams: { anyOf: [{ type: ['number', 'null'] }, {}] } } } },
+  pushes: { ...KEYED, sender: { format: 'json' } },
   billed: { totals: TOTALS },
   private: { totals: TOTALS, keep_rejects: false },
 };
@@ -47,6 +49,22 @@ site.pageTest('one click on a state shows the events of its key in the order of 
     await checkWidths(page, 'history');
     await page.click('.grid tr:last-child td:first-child a');
     await shows(page, '.tree', '"shipped"');
+  }
+});
+
+site.pageTest("a sender's events are found by a key with a slash, and without a key", async (open) => {
+  const events = [
+    { event_id: 'a', order: 'ada/shop', type: 'placed' },
+    { event_id: 'b', type: 'ping' },
+  ];
+  await site.send('pushes', events, '/v1/in/acme/pushes');
+  const page = await open('streams/acme.pushes/documents/repo');
+  await page.click('.grid a');
+  await page.click('a:has-text("Events of ada%2Fshop")');
+  await shows(page, '.grid:has-text("Arrived")', 'placed');
+  for (const [key, type] of Object.entries({ '(none)': 'ping', 'ada/shop': 'placed' })) {
+    await page.fill('[name=q]', key);
+    await shows(page, '.grid:has-text("Arrived")', type);
   }
 });
 
