@@ -49,8 +49,9 @@ export const RIDES = `[
   {"no":3,"customer":${JSON.stringify(HOSTILE)},"fare":9007199254740993,"at":"2026-03-02T12:00:00Z"}]`;
 
 /** Parks each op with its value as the reason. One of the type `twice` is folded at the second attempt. */
-const REDUCERS = `const seen = new Set();
-export default { reducers: [{ domain: 'picky', revision: 0, kinds: ['picked'], reduce({ seq, op }) {
+const REDUCERS = `export default { reducers: [{ domain: 'picky', revision: 0, kinds: ['picked'], reduce({ seq, op }) {
+  // The worker repeats a call in a copy of the module, which would not share a variable.
+  const seen = (globalThis.seen ??= new Set());
   const isRetry = seen.has(op.opId);
   seen.add(op.opId);
   if (!isRetry || op.opType !== 'twice') return { kind: 'refused', reason: op.value };
