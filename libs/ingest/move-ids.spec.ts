@@ -21,6 +21,10 @@ const known = (id: string, erasures = 0n, occurrence = 0): KnownId => ({
   endsMs: 9,
 });
 
+const splitTables = async function* () {
+  yield topic;
+};
+
 function listed(ids: (KnownId | null)[]): IdTransfer {
   return {
     kind: 'listed',
@@ -35,15 +39,30 @@ test('MOV-3: ids get the erasures of the new broker, those of restores stay apar
   const [from, to, moved] = [newBroker(), newBroker(), [] as KnownId[]];
   for (let erasures = 0; erasures < 2; erasures++) await announceErasure(from, topic);
   for (const base of [1000n, 2000n]) await announceIdReset(from, { base, atMs: Number(base) });
-  await recordPlacement(from, topic, { partitions: 4, partition_key: 'order' });
   const old = await erasuresOf(from, topic);
   const ids = listed([known('erased', old - 1n), known('first', old), known('now', old + 2000n, 7), null]);
   const events = async function* () {};
-  const counts = await moveIds({ source: { ids, broker: from }, target: { ids: listed(moved), broker: to }, events });
+  const counts = await moveIds({
+    source: { ids, broker: from },
+    target: { ids: listed(moved), broker: to },
+    events,
+    splitTables,
+  });
   const term = await erasuresOf(to, topic);
   expect([counts, term === 0n || term === old]).toEqual([{ ids: 2, unnamed: 1 }, false]);
   expect(moved).toEqual([known('first', term), known('now', term + 2000n, 7)]);
   expect(await idResetsOf(to)).toEqual(await idResetsOf(from));
+});
+
+test('PAR-9, MOV-3: the placement of a table comes along, also if all its ids have expired', async () => {
+  const [from, to, events] = [newBroker(), newBroker(), async function* () {}];
+  await recordPlacement(from, topic, { partitions: 4, partition_key: 'order' });
+  await moveIds({
+    source: { ids: listed([]), broker: from },
+    target: { ids: listed([]), broker: to },
+    events,
+    splitTables,
+  });
   expect(await placementOf(to, topic)).toEqual({ partitions: 4, partition_key: 'order' });
 });
 
@@ -64,6 +83,11 @@ test('MOV-3: ids that are stored as hashes are found by their ops, once each, an
     yield { topic, ops: ['["o","e1"]', '["o","e2"]'].map((id) => opOf(id, 0, id, '{}')) };
   };
   const [broker, moved] = [newBroker(), [] as KnownId[]];
-  const counts = await moveIds({ source: { ids, broker }, target: { ids: listed(moved), broker }, events });
+  const counts = await moveIds({
+    source: { ids, broker },
+    target: { ids: listed(moved), broker },
+    events,
+    splitTables,
+  });
   expect([counts, moved]).toEqual([{ ids: 4, unnamed: 1 }, stored.toSpliced(2, 1)]);
 });

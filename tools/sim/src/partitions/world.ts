@@ -82,12 +82,14 @@ export class PartitionWorld {
       const queue = partitions === 0 ? undefined : this.#mutant.queueOf?.(call, partitions, this);
       return broker.publish({ ...topic, queueName: queue ?? topic.queueName }, ...rest);
     };
+    this.#ids ??= new MemoryDedupeStore({ clock: time, random: time.random });
+    const deduplicator = new MemoryDeduplicator(this.#ids);
     const ingest = new IngestService({
-      deduplicator: new MemoryDeduplicator((this.#ids ??= new MemoryDedupeStore({ clock: time, random: time.random }))),
+      deduplicator,
       broker: overriding(broker, { publish }),
       // The repeats of an id differ on purpose.
       tables: fixedTables({ 0: [{ ...openTable('calls'), ...file, rejects: 'off' }] }),
-      placements: hasPlacements ? new Placements({ broker, clock: time, log }) : null,
+      placements: hasPlacements ? new Placements({ broker, deduplicator, clock: time, log }) : null,
       clock: time,
       sleeper: time,
       leaseMs: 5000,

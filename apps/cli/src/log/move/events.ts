@@ -5,7 +5,7 @@ import { Fault } from '@tidemark/kernel';
 import { byStream, eventLogs, Timelines, wholeLog } from '@tidemark/lifetime';
 import { Layouts } from '@tidemark/op-store';
 import { Intake, Router } from '@tidemark/relay';
-import { parsePartitionName, parseStreamName, tenantOfQueue } from '@tidemark/wire';
+import { parseLayoutName, parsePartitionName, parseStreamName, tenantOfQueue } from '@tidemark/wire';
 import type { Progress } from '../../kit/terminal.ts';
 import { STORE_OPTIONS } from '../../wiring.ts';
 import type { Site } from './site.ts';
@@ -116,9 +116,18 @@ export async function moveIdsOf(source: Site, target: Site, movesQueue: boolean,
   return moveIds({
     source: { ids: await source.ids(), broker },
     target: { ids: await target.ids(), broker: movesQueue ? await target.broker() : broker },
+    splitTables: () => splitTablesOf(source),
     events: () => eventsOf(source),
     onProgress: (ids) => report(`ids: ${ids} copied`),
   });
+}
+
+async function* splitTablesOf(site: Site) {
+  const log = wholeLog(await site.lifetimeParts());
+  for await (const { stream } of byStream((after, limit) => log.streams(after, limit, 'store'))) {
+    const topic = parseStreamName(parseLayoutName(stream) ?? '');
+    if (topic !== null) yield topic;
+  }
 }
 
 async function* eventsOf(site: Site) {
