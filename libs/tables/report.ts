@@ -15,8 +15,9 @@ export function tablesReport(
   inUse: Iterable<readonly [stream: string, rules: FoldRules]>,
 ): TablesReport {
   const rules: Record<string, string> = {};
+  // The reports of ingest and the fold-worker are compared, and ingest does not know the tables of emitted records.
   for (const [stream, fold] of inUse)
-    if (changesFold(fold) || fold.indexed.length > 0) rules[stream] = fingerprintOf(fold);
+    if (!fold.emitted && (changesFold(fold) || fold.indexed.length > 0)) rules[stream] = fingerprintOf(fold);
   return { folder, problems: problems.slice(0, PROBLEMS_MAX), rules };
 }
 
