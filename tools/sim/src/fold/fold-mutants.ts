@@ -256,7 +256,7 @@ export const STATES_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
     meddle: bufferingRecords,
     caughtIn: 'fold-emits',
     caught: /PRJ-5: .* has no record/,
-    firstSeed: 19,
+    firstSeed: 20,
   },
   'records stored in reverse': {
     meddle: reversingRecords,
@@ -267,16 +267,18 @@ export const STATES_MUTANTS: Readonly<Record<string, CaughtMutant>> = {
     meddle: changingVoidRecords((op, { name }) => ({ ...op, opId: op.opId + name })),
     caughtIn: 'fold-emits-voided',
     caught: /PRJ-5: .* has a second record of the void/,
+    firstSeed: 3,
   },
   "a void's op id lacks the key": {
     meddle: changingVoidRecords((op) => ({ ...op, opId: 'void' })),
     caughtIn: 'fold-emits-voided',
     caught: /PRJ-5: .* has no record of the void/,
+    firstSeed: 12,
   },
   'history emitted again': {
     meddle: forgettingStarts,
     caughtIn: 'fold-emits-edited',
     caught: /PRJ-5: .* although its states had been shown before/,
-    firstSeed: 23,
+    firstSeed: 30,
   },
 };

@@ -15,7 +15,7 @@ const SEEDS: Readonly<Record<string, readonly number[]>> = {
   'fold-edits': [1, 2, 153],
   'fold-emits': [1, 3],
   'fold-emits-edited': [4, 26, 27],
-  'fold-emits-voided': [1, 2],
+  'fold-emits-voided': [2, 3, 10],
   'fold-emits-erased': [1, 83],
 };
 
