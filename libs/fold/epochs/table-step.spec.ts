@@ -36,6 +36,7 @@ const CAUGHT_UP = { caughtUp: { through: 9n, lacking: 0 } };
 const OLD = mark(1, 'a');
 const BUILDING = mark(3, 'ab');
 const READY = mark(3, 'ab', CAUGHT_UP);
+const TELLING = mark(3, 'ab', { ...CAUGHT_UP, voidsAt: 9n });
 const DAMAGED = mark(3, 'ab', { caughtUp: { through: 9n, lacking: 2 } });
 const ERASURE = mark(3, 'ab', { erasedThrough: 5n });
 const RESTORED = { shown: mark(1, 'a', { needsRebuild: true }), wasLogRestored: true };
@@ -58,6 +59,8 @@ const CASES: Record<BuildEvent, [string, Partial<TableFacts>, StreamEpochFacts[]
     ['another builds an earlier revision', {}, [stream(OLD, mark(2, 'ab', CAUGHT_UP))], 'wait behind'],
     ['another builds other totals', {}, [stream(OLD, RENAMED)], 'wait behind'],
     ['another cannot begin', {}, [UNABLE], 'abandon other_stream'],
+    ['a told void and a newer build', { build: TELLING }, [stream(OLD, mark(4, 'c', CAUGHT_UP))], 'switch'],
+    ['a told void that another has undone', { build: TELLING }, [stream(mark(4, 'a'))], 'switch'],
     ['another has switched', { build: DAMAGED }, [stream(READY), UNABLE], 'switch'],
     ['another has switched and removed a total', {}, [stream(mark(4, 'b'))], 'switch'],
     ['another has switched to fewer totals', { shown: mark(1, 'abc') }, [stream(READY), UNABLE], 'switch'],
