@@ -3,7 +3,8 @@
  *
  *     0.account_emitted     the records of the projection `account`, as the events of a table
  *     0.usage~emitted       its newest op lists the tables to which the projections of `0.usage` have ever emitted
- *     0.usage~emit-starts   its newest op says from which seq on each of them emits, in each stream of `0.usage`
+ *     0.usage~emit-starts   its newest op says from which seq on each of them emits, in each stream of `0.usage`,
+ *                           and the last revision of the table's file whose voids each has told
  */
 import type { Op } from './op.ts';
 

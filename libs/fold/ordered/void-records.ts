@@ -3,7 +3,7 @@ import type { OpStore, SeenOp } from '@tidemark/op-store';
 import { NO_NOTES, type StoredMark, type Views, updateMark } from '@tidemark/views';
 import { type CallsOptions, FailedCall } from '../projections/calls.ts';
 import { EmitStarts, asOfVoids, continues, statesThrough } from '../projections/emit-starts.ts';
-import type { Emitter } from '../projections/emitter.ts';
+import type { Emitter, Epochs } from '../projections/emitter.ts';
 import { ANY_KEY } from '../projections/failures.ts';
 import type { Projection } from '../projections/projection.ts';
 import { NO_PROJECTIONS, type Projections, eventFor, projectedKinds } from '../projections/projections.ts';
@@ -18,7 +18,7 @@ export interface VoidRecordsOptions extends CallsOptions {
   readonly opStore: Pick<OpStore, 'floor' | 'head' | 'readAhead'>;
   readonly views: Views;
   readonly projections?: Projections | undefined;
-  readonly emitter: Pick<Emitter, 'emitForVoids'>;
+  readonly emitter: Pick<Emitter, 'emitForVoids' | 'endVoids' | 'findNewestCause'>;
   readonly clock: Clock;
   readonly log: Pick<Logger, 'warn'>;
 }
@@ -27,11 +27,8 @@ export interface VoidRecordsOptions extends CallsOptions {
 export type Telling = 'told' | 'more' | 'held';
 
 /** One projection in the two epochs of a stream. */
-interface Pair {
-  readonly stream: string;
+interface Pair extends Epochs {
   readonly fold: StateFold;
-  readonly shown: StoredMark;
-  readonly build: StoredMark;
   /** The build's note `voidsAt`. */
   readonly at: bigint;
 }
@@ -79,8 +76,14 @@ export class VoidRecords {
     if (projections.length === 0) return 'told';
     const at = build.notes?.voidsAt;
     if (at === undefined) {
+      const { views, emitter } = this.#options;
+      // Afterwards the newest record may be one of this void.
+      for (const { kind } of projections) {
+        const cause = await emitter.findNewestCause(stream, shown, kind);
+        await new EmitStarts(views, stream, kind).noteRecorded(build.epoch, cause);
+      }
       const notes = { ...NO_NOTES, ...build.notes, voidsAt: statesThrough(shown) };
-      await updateMark(this.#options.views, stream, build, { notes });
+      await updateMark(views, stream, build, { notes });
       return 'more';
     }
     for (const projection of projections) {
@@ -106,7 +109,7 @@ export class VoidRecords {
 
   /** The search does not end at `voidsAt`, because a shown state can be ahead of its mark. */
   async #tellSome(pair: Pair): Promise<Telling> {
-    const { opStore, views, clock, log } = this.#options;
+    const { opStore, views, emitter, clock, log } = this.#options;
     const { stream, fold, shown, build } = pair;
     const rows = new EmitStarts(views, stream, fold.kind);
     const searched = await rows.readSearched(build.epoch);
@@ -129,6 +132,7 @@ export class VoidRecords {
       const telling = await this.#tellKeys(pair, rows, found.splice(0, BATCH_KEYS));
       if (telling !== 'told') return telling;
     }
+    if (through >= head && !(await emitter.endVoids(pair, fold.kind))) return 'held';
     await rows.noteSearched(build.epoch, through < head ? through : 'all');
     return through < head ? 'more' : 'told';
   }
@@ -145,8 +149,8 @@ export class VoidRecords {
     const epochs = [(await views.mark(stream))?.epoch, (await views.build(stream))?.epoch];
     if (epochs[0] !== shown.epoch || epochs[1] !== build.epoch) return 'more';
     const records = await this.#recordsOf(pair, before, after, seqs);
-    if (records.length > 0 && !(await emitter.emitForVoids(stream, shown, fold.kind, records))) return 'held';
-    const ahead = keys.filter((key) => (seqs.get(key) ?? at) > at);
+    if (records.length > 0 && !(await emitter.emitForVoids(pair, fold.kind, records))) return 'held';
+    const ahead = keys.filter((key) => (seqs.get(key) ?? at) > at && !before.get(key)!.hasFailed);
     await rows.write(build.epoch, ahead, (key) => seqs.get(key)! + 1n);
     return 'told';
   }
@@ -166,16 +170,18 @@ export class VoidRecords {
 
   /**
    * Returns the seq at which each key is compared: that of the last event which was judged for it. That is `voidsAt`,
-   * unless a worker has died between a state and its mark, or has not seen the void in time. It leaves out the keys
-   * that catch up event by event.
+   * unless a worker has died between a record and its mark or has not seen the void in time, or another fold is ahead.
+   * It leaves out the keys that catch up event by event.
    */
   async #chooseSeqs(pair: Pair, rows: EmitStarts, before: States, after: States): Promise<Map<string, bigint>> {
     const { stream, fold, shown, build, at } = pair;
     const seqs = new Map<string, bigint>();
     const unjudged = await rows.readUnjudged(asOfVoids(shown, build), [...before.keys()]);
+    const recorded = await rows.readRecorded(build.epoch);
     for (const [key, state] of before) {
       if (unjudged === null || unjudged(key) <= at || state.hasFailed) continue;
-      const seq = highest(unjudged(key) - 1n, state.through, lowest(after.get(key)!.through, statesThrough(shown)));
+      const judged = highest(unjudged(key) - 1n, recorded, state.through);
+      const seq = highest(judged, lowest(after.get(key)!.through, statesThrough(shown)));
       if (after.get(key)!.through <= seq) seqs.set(key, seq);
       else this.#options.log.warn({ stream, kind: fold.kind }, 'an older worker has passed a void: a key is not told');
     }

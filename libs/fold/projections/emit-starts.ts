@@ -24,6 +24,8 @@ const LOST = 'lost';
 const REPLACED = 'replaced';
 /** In a build it has the seq through which the keys of voided events were told. */
 const SEARCHED = 'searched';
+/** In a build it has the cause of the newest record that the log had before the void was told. */
+const RECORDED = 'recorded';
 const PAGE_KEYS = 500;
 
 export const startsKindOf = (kind: string): string => PREFIX + kind;
@@ -119,6 +121,14 @@ export class EmitStarts {
 
   noteSearched(epoch: number, through: bigint | 'all'): Promise<void> {
     return this.#writeOfAny(epoch, SEARCHED, through === 'all' ? I64_MAX : through);
+  }
+
+  async readRecorded(epoch: number): Promise<bigint> {
+    return BigInt((await this.#readOfAny(epoch, RECORDED))?.value ?? 0);
+  }
+
+  noteRecorded(epoch: number, cause: bigint): Promise<void> {
+    return this.#writeOfAny(epoch, RECORDED, cause);
   }
 
   /** Stores in the build what `readUnjudged` returns, and the trace. */

@@ -29,17 +29,33 @@ export class LoggedStarts {
 
   /** It is idempotent, and needs the right to append only if the log lacks the start. */
   async raise(stream: string, kind: string, start: bigint): Promise<void> {
-    const { opStore, clock } = this.#options;
     const known = this.#nameInTimeline(stream, kind);
-    const table = withoutPartition(stream);
     // Views can be ahead of a log that has lost commits, whose seqs are then given to new events.
-    const first = lowest(start, (await readEnd(opStore, stream)).head + 1n);
+    const first = lowest(start, (await readEnd(this.#options.opStore, stream)).head + 1n);
+    await this.#raiseEntry(stream, nameOf(stream, kind), first);
+    this.#known.set(known, start);
+  }
+
+  /** Notes that the voids of this revision of the table's file are told completely. */
+  noteTold(stream: string, kind: string, revision: number): Promise<void> {
+    return this.#raiseEntry(stream, nameOfTold(stream, kind), BigInt(revision));
+  }
+
+  /** Returns the highest revision whose voids any fold has told, or 0. */
+  async readTold(stream: string, kind: string): Promise<number> {
+    const { starts } = await readEmitStarts(this.#options.opStore, withoutPartition(stream));
+    return Number(starts.get(nameOfTold(stream, kind)) ?? 0);
+  }
+
+  async #raiseEntry(stream: string, name: string, value: bigint): Promise<void> {
+    const { opStore, clock } = this.#options;
+    const table = withoutPartition(stream);
     // All partitions of a table may come here at once, and each conflict means that one of them has succeeded.
     for (let conflicts = 0; conflicts <= PARTITIONS_MAX; conflicts++) {
       const { starts, head } = await readEmitStarts(opStore, table);
-      if ((starts.get(nameOf(stream, kind)) ?? 0n) >= first) return void this.#known.set(known, start);
-      starts.set(nameOf(stream, kind), first);
-      const opId = hash('sha256', `${head} ${nameOf(stream, kind)} ${first}`).slice(0, 32);
+      if ((starts.get(name) ?? 0n) >= value) return;
+      starts.set(name, value);
+      const opId = hash('sha256', `${head} ${name} ${value}`).slice(0, 32);
       const op = emitStartsOp(opId, starts, head + 1n, new Date(clock.now()).toISOString());
       const log = await openToAppend(this.#options);
       await log.appendIf(emitStartsName(table), [op], head);
@@ -63,5 +79,7 @@ export async function readLoggedStart(
   return starts.get(nameOf(stream, kind)) ?? 0n;
 }
 
-/** Stored starts depend on it, so it must never change. */
+/** Stored starts depend on these two, so they must never change. */
 const nameOf = (stream: string, kind: string): string => `${stream} ${kind}`;
+
+const nameOfTold = (stream: string, kind: string): string => `${nameOf(stream, kind)} voids`;

@@ -100,8 +100,8 @@ export async function findLoss(
 }
 
 /**
- * Returns the seq of the event that caused the stream's newest record, or else of its first event. A partition has no
- * record that is older than that event, so a new one searches little.
+ * Returns the seq of the event that caused the stream's newest record, or 0. A partition has no record that is older
+ * than its first event, so a new one searches little.
  */
 export async function findNewestCause(
   { opStore, layouts, timelines }: StoredRecordsOptions,
@@ -111,11 +111,11 @@ export async function findNewestCause(
 ): Promise<bigint> {
   const erasedThrough = mark.notes?.erasedThrough ?? 0n;
   const [first] = await opStore.readAhead(stream, erasedThrough, 1);
-  if (first === undefined) return erasedThrough + 1n;
+  if (first === undefined) return 0n;
   const target = emittedStreamOf(stream, kind);
   const jumps = (await timelines?.jumps(target, 0n)) ?? [];
   const sinceMs = Date.parse(first.op?.wallClock ?? '') - SKEW_MS;
   const cause = await findCause(opStore, target, stream, sinceMs, jumps);
   const erasures = cause ? sumErasures(await opStore.ends(await layouts.streamsOf(withoutPartition(stream)))) : 0n;
-  return highest(erasedThrough + 1n, cause && cause.erasedThrough >= erasures ? cause.seq : 0n);
+  return cause && cause.erasedThrough >= erasures ? cause.seq : 0n;
 }
