@@ -1,6 +1,14 @@
 import type { Projection } from '../projections/projection.ts';
 import { KeyedRig } from '../testing/keyed.ts';
-import { ACCOUNT, type Deployed, type Entry, LENGTH, ProjectionRig, STREAM } from '../testing/projections.ts';
+import {
+  ACCOUNT,
+  type Deployed,
+  type Entry,
+  LENGTH,
+  ProjectionRig,
+  STREAM,
+  lastEntry,
+} from '../testing/projections.ts';
 import { anEvent } from '../testing/rig.ts';
 import { aTotal } from '../testing/totals.ts';
 
@@ -19,7 +27,7 @@ const holdOf = ({ worker }: Deployed): Promise<string | null> => worker.successi
 
 const voidOf = (add: string) => ({
   revision: 2,
-  void: [{ where: JSON.stringify({ add }), arrivedFrom: null, arrivedTo: '2027-01-01T00:00:00.000Z' }],
+  void: [{ where: JSON.stringify({ add }), arrivedFrom: null, arrivedTo: '2100-01-01T00:00:00.000Z' }],
 });
 
 /** The worker `old` has folded three events. */
@@ -114,20 +122,25 @@ describe('FLD-12: a worker whose edit newly fails a projection', () => {
     expect(await holdOf(next)).toMatch(/fails in 0.events/);
   });
 
-  test('shows its new total in no partition, until the old workers have stopped', async () => {
+  test.each([
+    ['a new total', { revision: 2, totals: [aTotal('all'), aTotal('added')] }, 'x1x3'],
+    ['a void', voidOf('3'), 'x1'],
+  ])('leaves %s to the old workers in all partitions of a table', async (_, file, state) => {
     const rig = await KeyedRig.create();
-    const old = rig.start('old', moduleOf('x'), 'x');
-    await rig.send('a1 b1 c1 d1 e2');
-    const next = rig.start('new', moduleOf('y', '2'), 'y');
-    rig.setFile(STREAM, { revision: 2, totals: [aTotal('all'), aTotal('added')] });
+    const old = rig.start('old', { ...moduleOf('x'), reducers: [lastEntry('x')] }, 'x');
+    await rig.send('a1 a3 b1 c1 d1 e2');
+    const next = rig.start('new', { ...moduleOf('y', '2'), reducers: [lastEntry('y')] }, 'y');
+    rig.setFile(STREAM, file);
     for (let tick = 0; tick < 40; tick++) await next.worker.tick();
     await rig.run();
-    const shownEpochs = async () => new Set((await rig.views.marks(null, 10)).map(({ mark }) => mark.epoch));
-    expect([await shownEpochs(), await holdOf(next)]).toEqual([new Set([1]), like(/fails in 0.events/)]);
-    expect([await old.read('account', 'a'), await old.read('account', 'e')]).toEqual(['x1', 'x2']);
+    expect(await holdOf(next)).toMatch(/has not rebuilt/);
+    await rig.run();
+    expect(await holdOf(next)).toMatch(/fails in 0.events~/);
+    expect([await old.read('account', 'a'), await old.read('account', 'e')]).toEqual([state, 'x2']);
+    expect(await old.list('account')).toMatchObject({ ids: ['a', 'b', 'c', 'd', 'e'] });
     await rig.stop('old');
     await rig.run();
-    expect([await holdOf(next), await next.read('account', 'a')]).toEqual([null, 'y1']);
+    expect([await holdOf(next), await next.read('account', 'b')]).toEqual([null, 'y1']);
   });
 
   test('holds back no erasure', async () => {
