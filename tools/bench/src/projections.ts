@@ -20,7 +20,7 @@ import { peakBytesOf, postgresCounters } from './whole-path/usage.ts';
 
 const HELP = `npm run bench -- projections [JOB...] [--quick] [--profile FOLDER]
 
-Without a job, all are run, which takes about ten minutes on two cores.
+Without a job, all are run, which takes about twelve minutes on two cores.
   emmett    on Postgres, beside Emmett: 200,000 events in batches, and then single events that are read at once
   embedded  the same on the embedded stores, without Emmett
   emit      a record for one event in a hundred, beside the same projection without emit
@@ -266,8 +266,8 @@ async function keys(): Promise<void> {
 }
 
 async function modules(): Promise<void> {
-  const { orders, turns } = size;
-  const found = await compareModules([build, await lastRelease()], { orders, turns, tenants: values.quick ? 10 : 500 });
+  const own = values.quick ? { tenants: 10, turns: 1 } : { tenants: 500, turns: 5 };
+  const found = await compareModules([build, await lastRelease()], { orders: size.orders, ...own });
   for (const [name, ratio] of found) noteRatio(name, ratio);
 }
 

@@ -19,12 +19,11 @@ export interface ModulesSize {
   /** The orders of the table that is rebuilt. */
   readonly orders: number;
   readonly tenants: number;
+  /** Single events are slow, so they get half as many. */
   readonly turns: number;
 }
 
 const SINGLES_GOAL = 1.2;
-/** A new worker first spends its credit for copies, and its code is not compiled yet. */
-const WARM_UP_TURNS = 2;
 const POLL_MS = 50;
 /** The rows of the replaced epoch are deleted after the switch. */
 const IDLE_MS = 200;
@@ -44,12 +43,13 @@ export async function compareModules(builds: readonly [Build, Build], size: Modu
     await using ours = new Deployment(file);
     await using theirs = new Deployment(file);
     const sites = [await Site.start(ours, builds[0], size), await Site.start(theirs, builds[1], size)] as const;
+    const singles = { goal: SINGLES_GOAL, turns: Math.ceil(size.turns / 2), run: (site: Site) => site.sendSingles() };
     const jobs = [
-      { job: `single events of ${size.tenants} tenants`, goal: SINGLES_GOAL, run: (site: Site) => site.sendSingles() },
-      { job: 'a rebuild', goal: rebuildGoal, run: (site: Site) => site.rebuild() },
+      { job: `single events of ${size.tenants} tenants`, ...singles },
+      { job: 'a rebuild', goal: rebuildGoal, turns: size.turns, run: (site: Site) => site.rebuild() },
     ];
-    for (const { job, goal, run } of jobs) {
-      const [now, before] = await takeTurns(sites, size.turns, run);
+    for (const { job, goal, turns, run } of jobs) {
+      const [now, before] = await takeTurns(sites, turns, run, `${name}, ${job}`);
       const turnRatios = now.map((us, turn) => us / before[turn]!);
       const figures = [median(now), median(before), Math.min(...turnRatios), Math.max(...turnRatios)];
       rows.push([name, job, ...figures.map(figure)]);
@@ -61,17 +61,25 @@ export async function compareModules(builds: readonly [Build, Build], size: Modu
   return ratios;
 }
 
-/** Returns the figures of both sites. Their order alternates. */
+/**
+ * Returns the figures of both sites, whose order alternates. A first turn does not count, because a new worker spends
+ * its credit for copies in it, and its code is not compiled yet.
+ */
 async function takeTurns(
   [first, second]: readonly [Site, Site],
   turns: number,
   run: (site: Site) => Promise<number>,
+  name: string,
 ): Promise<[number[], number[]]> {
-  const figures = new Map<Site, number[]>();
-  for (let turn = 0; turn < WARM_UP_TURNS + turns; turn++)
-    for (const site of turn % 2 === 0 ? [first, second] : [second, first])
-      figures.getOrInsert(site, []).push(await run(site));
-  return [figures.get(first)!.slice(WARM_UP_TURNS), figures.get(second)!.slice(WARM_UP_TURNS)];
+  const ofFirst: number[] = [];
+  const ofSecond: number[] = [];
+  for (let turn = 0; turn <= turns; turn++) {
+    if (turn % 2 === 0) ofFirst.push(await run(first));
+    ofSecond.push(await run(second));
+    if (turn % 2 === 1) ofFirst.push(await run(first));
+    console.error(`${name}, turn ${turn}: ${figure(ofFirst[turn])} and ${figure(ofSecond[turn])} µs`);
+  }
+  return [ofFirst.slice(1), ofSecond.slice(1)];
 }
 
 /** The services of one build on the embedded stores. The first tenant has the table that is rebuilt. */
