@@ -22,6 +22,12 @@ test('PRJ-1: project finds a variable that changes a repeated call, and then res
   expect(clocks()).toEqual(before);
 });
 
+test('a fold that changes its state gets the same one again in the repetition', () => {
+  const fold = (state: { seen: number[] } | null) => (state?.seen.push(1), state ?? { seen: [] });
+  const projections = [{ kind: 'list', domain: 'd', key: () => ['a', 'b'], fold }];
+  expect(project(projections, [{}, {}, {}])).toEqual({ list: { a: { seen: [1, 1] }, b: { seen: [1, 1] } } });
+});
+
 test('an op without a time fails only a result that depends on the clock', () => {
   const [ignoring, using] = [timed(() => Date.now() * 0), timed(() => Date.now())];
   expect(project(ignoring, [{ wallClock: '' }])).toEqual({ clock: { a: 0 } });
