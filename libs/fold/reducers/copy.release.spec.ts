@@ -29,6 +29,12 @@ const COPIED: readonly Form[] = [
   ['imports JSON', rated("import RATE from './rate.json' with { type: 'json' };", { 'rate.json': '2' })],
   ['imports dotenv', rated("import 'dotenv/config'; const RATE = +process.env.RATE;", { '.env': 'RATE=2' })],
   ['has a random id and a time', rated('const [id, at] = [crypto.randomUUID(), new Date()]; const RATE = 2;')],
+  [
+    'uses the name of a default export',
+    rated("import Low from './low.mjs'; const RATE = Low.name === 'default' ? 2 : 0;", {
+      'low.mjs': 'export default class extends Error {}',
+    }),
+  ],
   ['imports an installed package', rated(WITH_ZOD)],
   [
     'has a cycle, a barrel and patterns in its exports',
@@ -75,6 +81,16 @@ test.each(COPIED.map(([name, files, options]) => ({ name, files, options })))(
   },
 );
 
+test('a module that handles uncaught errors and cannot run twice loads without delay', async () => {
+  // If the error of a copy reached this handler, the timer would keep the second process until its time limit.
+  const top = `import fs from 'node:fs';
+    process.on('uncaughtException', () => fs.writeFileSync('caught', ''));
+    setInterval(() => {}, 1000);
+    Object.defineProperty(Math, 'once', { value() {} });`;
+  const folded = await foldModule({ 'm.mjs': moduleOf(top, "return fs.existsSync('caught')") });
+  expect(folded).toMatchObject({ outcomes: { cart: [false, false] }, uncopied: like('cannot run twice') });
+});
+
 test('a data file that changes after the start changes no copy', async () => {
   const top = "import fs from 'node:fs'; const RATE = +fs.readFileSync('rate');";
   const fold = `process.getBuiltinModule('fs').writeFileSync('rate', '9'); ${RATED}`;
@@ -88,6 +104,16 @@ test.each([
   ['registers one in CommonJS', "import './hook.cjs';", 'adds one of its functions'],
   ['adds to a global', '(globalThis.RULES ??= []).push(1);', 'changes a global variable'],
   ['defines a method', "Object.defineProperty(Array.prototype, 'sum', { value() {} });", 'cannot run twice'],
+  [
+    'requires a file from another place',
+    "import { createRequire } from 'node:module'; createRequire(`${process.cwd()}/`)('./list.json').push(1);",
+    'cannot follow how it loads list.json',
+  ],
+  [
+    'requires a file without importing createRequire',
+    "process.getBuiltinModule('module').createRequire(import.meta.url)('./list.json').push(1);",
+    'cannot follow how it loads list.json',
+  ],
   ['has a native addon', "import Database from 'better-sqlite3'; new Database(':memory:');", 'a native addon'],
   [
     'starts a program that keeps its output open',
@@ -97,7 +123,8 @@ test.each([
     'starts a timer, a connection or other work',
   ],
 ])('a module that %s gets no copies, and has its states', async (_, top, reason) => {
-  const files = rated(`${top} const RATE = 2;`, { 'hook.cjs': '(Math.hooks ??= []).push(() => {});' });
+  const others = { 'hook.cjs': '(Math.hooks ??= []).push(() => {});', 'list.json': '[]' };
+  const files = rated(`${top} const RATE = 2;`, others);
   expect(await foldModule(files)).toMatchObject({ outcomes: RATED_CENTS, uncopied: like(reason) });
 });
 
