@@ -1,5 +1,8 @@
-import { readFile } from 'node:fs/promises';
+import { execFile } from 'node:child_process';
+import { mkdtempDisposable, readFile, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
 import { resolve } from 'node:path';
+import { promisify } from 'node:util';
 import { anOp } from '@tidemark/op-store/testing';
 import { MemoryViews } from '@tidemark/views/testing';
 import type { Op } from '@tidemark/wire';
@@ -156,4 +159,18 @@ describe('docs/examples/orders.mts', () => {
     expect(keysAfter({ items: { tea: 2, pot: 1 } })).toEqual(['cup', 'pot']);
     expect(keysAfter({ status: 'cancelled' })).toEqual(['tea', 'cup']);
   });
+});
+
+test('docs/examples/untold.mjs keeps every digit of an integer', async () => {
+  await using folder = await mkdtempDisposable(resolve(tmpdir(), 'tidemark-untold-'));
+  const emit = '({ data }) => ({ cents: data.after, added: data.after - data.before })';
+  const files = {
+    'module.mjs': `export default { projections: [{ kind: 'account', emit: ${emit} }] };`,
+    'old.ndjson': '{"key":"ada","state":9007199254740992}\n',
+    'new.ndjson': '{"key":"ada","state":9007199254740993}\n',
+  };
+  for (const [name, text] of Object.entries(files)) await writeFile(resolve(folder.path, name), text);
+  const args = [exampleFile('untold.mjs'), 'module.mjs', 'account', 'old.ndjson', 'new.ndjson'];
+  const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: folder.path });
+  expect(stdout).toBe('{"cents":9007199254740993,"added":1}\n');
 });
