@@ -35,6 +35,12 @@ const COPIED: readonly Form[] = [
       'low.mjs': 'export default class extends Error {}',
     }),
   ],
+  [
+    'changes a file that it imports with a query',
+    rated("import tariff from './tariff.mjs?v=1'; const RATE = (tariff.rate *= 2);", {
+      'tariff.mjs': 'export default { rate: 1 }',
+    }),
+  ],
   ['imports an installed package', rated(WITH_ZOD)],
   [
     'has a cycle, a barrel and patterns in its exports',
