@@ -64,7 +64,7 @@ export const CHECKS: readonly Check[] = [
   { area: 'fold', alert: 'TidemarkEventsNotCounted', find: fold.totalGaps },
   { area: 'fold', alert: 'TidemarkViewIncomplete', find: fold.truncatedViews },
   { area: 'consumers', alert: 'TidemarkConsumerStalled', find: consumers.stalled },
-  { area: 'consumers', alert: 'TidemarkConsumerStalled', find: consumers.importMarkers },
+  { area: 'consumers', alert: 'TidemarkConsumerStalled', find: consumers.markers },
   { area: 'consumers', alert: 'TidemarkWebhookParked', find: consumers.parkedBatches },
   { area: 'consumers', alert: 'TidemarkConsumerMisnamed', find: consumers.misnamed },
   { area: 'consumers', alert: 'TidemarkConsumerMisnamed', find: consumers.unfed },

@@ -1,4 +1,4 @@
-import { IMPORT_MARKERS } from '@tidemark/kernel/texts';
+import { MARKERS } from '@tidemark/kernel/texts';
 import { quoted, tableOf } from '@tidemark/wire/checks';
 import type { Identity } from '@tidemark/wire/responses';
 import { type Finding, warning } from '../health/findings.ts';
@@ -8,7 +8,7 @@ import type { Api } from '../kit/api.ts';
 /** Names the consumers that were created without authentication, if the relay has it now. */
 export async function checkOwners(relay: Api, consumers: Survey['consumers']): Promise<Finding[]> {
   const ownerless = (consumers ?? []).filter(
-    (row) => row.kind === 'consumer' && row.owner === null && !IMPORT_MARKERS.includes(row.name),
+    (row) => row.kind === 'consumer' && row.owner === null && !MARKERS.includes(row.name),
   );
   if (ownerless.length === 0) return [];
   const caller = await relay.request<Identity>('GET', '/v1/caller');

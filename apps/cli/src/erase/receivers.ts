@@ -1,4 +1,4 @@
-import { IMPORT_MARKERS } from '@tidemark/kernel/texts';
+import { MARKERS } from '@tidemark/kernel/texts';
 import { tableOf } from '@tidemark/wire/checks';
 import type { ConsumerStatus } from '@tidemark/wire/responses';
 import type { Api } from '../kit/api.ts';
@@ -14,7 +14,7 @@ export async function effectsOnReceivers(relay: Api, streams: readonly string[])
   try {
     for await (const row of relay.list<ConsumerStatus>('/v1/consumers', 'consumers')) {
       const { stream, kind, name, lag, parked } = row;
-      if (!streams.includes(tableOf(row)) || IMPORT_MARKERS.includes(name)) continue;
+      if (!streams.includes(tableOf(row)) || MARKERS.includes(name)) continue;
       const missed = [];
       if (BigInt(lag) > 0n) missed.push(`${lag} waiting ops`);
       if (parked.length > 0) missed.push(`${parked.length} parked batches`);

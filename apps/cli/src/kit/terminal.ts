@@ -1,3 +1,4 @@
+import { Console } from 'node:console';
 import { createInterface } from 'node:readline';
 import { BillingError, FailedWait } from '@tidemark/billing/error';
 import { hideTokens } from './tokens.ts';
@@ -113,6 +114,17 @@ export async function flush(): Promise<boolean> {
   const written = (stream: NodeJS.WriteStream) => new Promise((resolve) => stream.write('', resolve));
   const [error] = await Promise.all([written(process.stdout), written(process.stderr)]);
   return isRead && !error;
+}
+
+/** What a user's module logs during `work` must not get into the results. */
+export async function withConsoleOnStderr<T>(work: () => Promise<T>): Promise<T> {
+  const { console: original } = globalThis;
+  globalThis.console = new Console(process.stderr);
+  try {
+    return await work();
+  } finally {
+    globalThis.console = original;
+  }
 }
 
 /** `share` is the part that is done, from 0 to 1, if it is known. */
