@@ -128,7 +128,7 @@ function removing(kind: rules.Removable, command: readonly string[]): Action {
   };
 }
 
-async function untilCut(site: Deployment, name: StreamName, seq: number): Promise<void> {
+export async function untilCut(site: Deployment, name: string, seq: number): Promise<void> {
   site.steps.push(`# wait until tidemark log readers shows the floor ${seq} for ${name}`);
   await untilPasses(async () => {
     const { streams } = await site.get<{ streams: { stream: string; floor: number }[] }>('relay', '/v1/log/readers');

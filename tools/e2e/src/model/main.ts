@@ -3,16 +3,17 @@ import { LAST_RELEASE } from '@tidemark/tools-services';
 import { buildRelease } from '../testing/release.ts';
 import { buildServices } from '../testing/service-process.ts';
 import { ACTIONS } from './actions.ts';
-import { BILLING, GENERAL, PROJECTIONS, type Sequence, type Suite, runSequence } from './sequence.ts';
+import { BILLING, GENERAL, PEOPLE, PROJECTIONS, type Sequence, type Suite, runSequence } from './sequence.ts';
 import { startServers } from '../testing/servers.ts';
 
 const USAGE = `Runs random sequences of user and operator actions on real services, and compares all reads with a model.
 
-usage: npm run test:model -- [--billing | --projections] [--action NAME]... [--seed N]... [--seeds N | --minutes N]
-                            [--steps N] [--jobs N] [--no-shrink]
+usage: npm run test:model -- [--billing | --projections | --forget] [--action NAME]... [--seed N]...
+                            [--seeds N | --minutes N] [--steps N] [--jobs N] [--no-shrink]
 
   --billing     send usage with mishaps, and judge its invoices by what the sender knows
   --projections give the fold-worker projections, and also compare their states
+  --forget      add a table of people, some of whom are forgotten
   --action NAME draw only the actions that are named
   --seed N      the sequence to run, or the first of --seeds and --minutes (default 1)
   --seeds N     how many consecutive seeds
@@ -31,6 +32,7 @@ const { values } = parseArgs({
   options: {
     billing: flag,
     projections: flag,
+    forget: flag,
     action: { ...text, multiple: true },
     seed: { ...text, multiple: true },
     seeds: text,
@@ -55,8 +57,11 @@ function* seedsToRun(): Generator<number> {
 }
 
 function chooseSuite(): Suite {
-  if (values.billing && values.projections) throw new Error('give --billing or --projections, not both');
-  const suite = values.billing ? BILLING : values.projections ? PROJECTIONS : GENERAL;
+  const chosen = [values.billing && BILLING, values.projections && PROJECTIONS, values.forget && PEOPLE].filter(
+    Boolean,
+  );
+  if (chosen.length > 1) throw new Error('give only one of --billing, --projections and --forget');
+  const suite = chosen[0] || GENERAL;
   const known = Object.keys(suite.actions);
   const names = values.action ?? known;
   const unknown = names.find((name) => !known.includes(name));

@@ -17,6 +17,7 @@ import { Deployment } from '../testing/deployment.ts';
 import { checkInvoices } from './invoices.ts';
 import { settle, writeMeter } from './meter.ts';
 import { type Model, STORES, newModel } from './model.ts';
+import { PEOPLE_ACTIONS, addVisits, checkPeople, finishPeople } from './people.ts';
 import { PROJECTION_ACTIONS, checkProjections, finishProjections, writeModule } from './projections.ts';
 import { addPayments, checkReusedId } from './reused-id.ts';
 import type { Servers } from '../testing/servers.ts';
@@ -67,6 +68,15 @@ export const PROJECTIONS: Suite = {
   prepare: writeModule,
   settle: checkProjections,
   finish: finishProjections,
+};
+
+export const PEOPLE: Suite = {
+  actions: PEOPLE_ACTIONS,
+  picksMax: 5,
+  stepsPartMin: 0.5,
+  prepare: addVisits,
+  settle: checkPeople,
+  finish: finishPeople,
 };
 
 export interface SequenceOptions {
