@@ -16,6 +16,6 @@ test.each<[string, object, object, boolean]>([
   ['members that are joined', { team: { 'a@b': 1, 'c@d': 1 } }, { team: { [X]: 1 } }, false],
   ['a new key without a stand-in', { staff: 1 }, { paying: 1 }, false],
   ['a new key with another state', { 'a@b': 'staff' }, { [X]: 'paying' }, false],
-])('ERA-7: the check of states judges %s', (_, before, after, expected) => {
+])('ERA-8: the check of states judges %s', (_, before, after, expected) => {
   expect(differOnlyByStandIns(statesOf(before), statesOf(after))).toBe(expected);
 });

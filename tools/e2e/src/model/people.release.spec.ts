@@ -5,7 +5,7 @@ const ACTIONS = ['forget', 'archive the visits', 'restore', 'move to another sto
 /** One for each first store. */
 const SEEDS = [3, 1, 5];
 
-test('ERA-7: only the forgotten lack their address after kills, retries, cuts, restores and moves', async () => {
+test('ERA-8: only the forgotten lack their address after kills, retries, cuts, restores and moves', async () => {
   const actions = ['post', 'visit', 'back up', ...ACTIONS].map((name) => `--action=${name}`);
   const output = await runModel('--forget', '--steps=12', ...actions, ...SEEDS.map((seed) => `--seed=${seed}`));
   expect(output).toContain(`${SEEDS.length} passed, 0 failed`);
