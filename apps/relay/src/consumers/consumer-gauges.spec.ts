@@ -96,7 +96,7 @@ test('while the store fails the values stay, their age rises, and the log says s
 test('the consumers of emitted records are counted for each table, over all tenants', async () => {
   const { clock, world, add, lines } = watch();
   const counts = async () => (await lines()).filter((line) => line.startsWith('tidemark_consumers_of_emitted'));
-  for (const source of ['a.usage', 'b.usage']) add('crm', { emitted: { table: 'quota_emitted', source, folds: [] } });
+  for (const source of ['a.usage', 'b.usage']) add('crm', { emitted: { table: 'quota_emitted', source } });
   add('other');
   expect(await counts()).toEqual(['tidemark_consumers_of_emitted{table="quota_emitted"} 2']);
   world.all.length = 0;
