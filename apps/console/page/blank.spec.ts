@@ -7,12 +7,14 @@ test.each<[object, unknown]>([
   [{ anyOf: [{ type: ['object', 'null'] }, {}] }, {}],
   [{ oneOf: [{ type: 'null' }, { type: 'array' }] }, []],
   [{ $ref: '#/$defs/amount' }, 0],
+  [{ $ref: '#/$defs/Price%3CEUR~1kg%3E' }, 0],
   [{ $ref: '#/properties/field' }, ''],
   [{ type: 'string', enum: ['placed', 'paid'] }, 'placed'],
   [{ const: 2 }, 2],
   [{}, ''],
 ])('a field with the schema %j starts as %j', (field, blank) => {
-  const schema = { $defs: { amount: { type: 'number' } }, properties: { field } };
+  const amount = { type: 'number' };
+  const schema = { $defs: { amount, 'Price<EUR/kg>': amount }, properties: { field } };
   expect(JSON.parse(blankOf({ schema, id_field: 'id' }))).toEqual({ id: '', field: blank });
 });
 

@@ -1,9 +1,10 @@
 import type { JsonObject } from '@tidemark/wire';
+import { propertiesOf } from '@tidemark/wire/json-schema';
 import { findDecimalMarks, MISSING, parseNumber } from '../input/csv/cells.ts';
 import type { CsvColumn } from '../input/csv/columns.ts';
 import { splitMoney } from '../input/money.ts';
 import { shortened } from '../kit/terminal.ts';
-import { propertiesOf, type Table, typesIn } from '../reading/table.ts';
+import { type Table, typesIn } from '../reading/table.ts';
 import type { InputOptions, Place } from './upload.ts';
 
 interface CellCounts {
