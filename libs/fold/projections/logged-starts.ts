@@ -41,10 +41,11 @@ export class LoggedStarts {
     return this.#raiseEntry(stream, nameOfTold(stream, kind), BigInt(revision));
   }
 
-  /** Returns the highest revision whose voids any fold has told, or 0. */
-  async readTold(stream: string, kind: string): Promise<number> {
+  /** Returns the highest revision whose voids any fold has told, or null. */
+  async readTold(stream: string, kind: string): Promise<number | null> {
     const { starts } = await readEmitStarts(this.#options.opStore, withoutPartition(stream));
-    return Number(starts.get(nameOfTold(stream, kind)) ?? 0);
+    const told = starts.get(nameOfTold(stream, kind));
+    return told === undefined ? null : Number(told);
   }
 
   async #raiseEntry(stream: string, name: string, value: bigint): Promise<void> {
