@@ -1,5 +1,7 @@
 import { globSync, readFileSync, statSync } from 'node:fs';
 import path from 'node:path';
+import { partitionNames } from '@tidemark/wire';
+import { pull } from '../model/check.ts';
 import type { Store } from '../model/model.ts';
 import { CallsSite } from '../partitions/job.ts';
 import { untilPasses } from '../testing/deployment.ts';
@@ -63,8 +65,8 @@ export class PeopleSite {
 
   /** Returns the records of the log, with each stand-in as `X`. */
   async records(table: string): Promise<unknown[]> {
-    const lines = (await this.site.tidemark('pull', `0.${table}`, '--json')).split('\n').filter(Boolean);
-    return lines.map((line) => JSON.parse(JSON.parse(line.replace(STAND_IN, 'X')).value ?? 'null'));
+    const parts = await Promise.all((await this.#streamsOf(table)).map((stream) => pull(this.site, stream, 0)));
+    return JSON.parse(JSON.stringify(parts.flatMap(({ entries }) => entries)).replace(STAND_IN, 'X'));
   }
 
   /** Returns the bodies by id, with each stand-in as `X`. */
@@ -82,6 +84,11 @@ export class PeopleSite {
     const folder = this.site.path('data');
     const files = globSync('**/*', { cwd: folder }).filter((file) => statSync(path.join(folder, file)).isFile());
     return files.filter((file) => readFileSync(path.join(folder, file), 'latin1').toLowerCase().includes(text));
+  }
+
+  async #streamsOf(table: string): Promise<string[]> {
+    const { partitions = 0 } = await this.site.get<{ partitions?: number }>('relay', `/v1/streams/0.${table}/head`);
+    return [`0.${table}`, ...partitionNames(`0.${table}`, partitions)];
   }
 
   [Symbol.asyncDispose](): Promise<void> {
