@@ -87,7 +87,9 @@ export class VoidRecords {
       return 'more';
     }
     for (const projection of projections) {
-      const telling = await this.#tellSome({ stream, fold: new StateFold(projection, [], stream), shown, build, at });
+      const fold = new StateFold(projection, [], stream);
+      const revisions = { shown: revisionOf(shown), build: revisionOf(build) };
+      const telling = await this.#tellSome({ stream, fold, shown, build, revisions, at });
       if (telling !== 'told') return telling;
     }
     return 'told';

@@ -181,7 +181,7 @@ test('ING-9: all problems of all files are reported together', () => {
 test('ING-9: a tenant needs a valid name, and no tenant.json', () => {
   expect(parseTenant('acme', new Map(), RULES)).toEqual({
     kind: 'good',
-    settings: { budget: null, tables: new Map() },
+    settings: { budget: null, tables: new Map(), emitted: new Map() },
   });
   expect(problems({}, 'a.b')).toEqual([expect.stringContaining('the folder: ')]);
 });

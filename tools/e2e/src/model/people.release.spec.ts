@@ -3,7 +3,7 @@ import { runModel } from './run-model.ts';
 /** With only these, a new action elsewhere leaves the sequences as they are. */
 const ACTIONS = ['forget', 'archive the visits', 'restore', 'move to another store', 'repeat the visits'];
 /** One for each first store. */
-const SEEDS = [3, 1, 5];
+const SEEDS = [777, 943, 755];
 
 test('ERA-8: only the forgotten lack their address after kills, retries, cuts, restores and moves', async () => {
   const actions = ['post', 'visit', 'back up', ...ACTIONS].map((name) => `--action=${name}`);

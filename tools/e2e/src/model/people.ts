@@ -84,8 +84,9 @@ export const PEOPLE_ACTIONS: Readonly<Record<string, Action>> = {
   forget: {
     weight: 6,
     isConcurrent: true,
-    isPossible: (model) => model.isUpgraded && knownUsers(model).length > 0,
+    isPossible: ({ isUpgraded }) => isUpgraded,
     async run(model, site, pick) {
+      await visit(model, site);
       const user = pick(knownUsers(model));
       visitorsOf(model).forgotten.add(user);
       const victim = pick([null, 'relay', 'fold-worker'] as const);
