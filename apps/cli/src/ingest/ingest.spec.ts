@@ -118,9 +118,18 @@ test('PAR-9: a dry run finds an id under two partition keys, unless ingest count
   };
   expect(await dryRun('["a"]', '["a"]')).toMatchObject({
     code: 1,
-    stderr: like(/keys.json:1 has the id a\n.*set "id_field": \["org","event_id"\]/s),
+    stderr: like(/keys.json:1 has the id a; .*set "id_field": \["org","event_id"\]/),
   });
   expect(await dryRun('["007","a"]', '["7","a"]')).toMatchObject({ code: 0 });
+});
+
+test('an import that is refused for an id under two partition keys names the setting that allows it', async () => {
+  const tables = { tables: [{ name: 'events', id_field: 'event_id', partition_key: 'org', ordered: true }] };
+  const results = [1, 2].map((index) => ({ index, valid: true, dedupe_id: '["a"]' }));
+  expect(await ingest('keys.json', { tables, ingest: { results } })).toMatchObject({
+    code: 1,
+    stderr: like(/set "id_field": \["org","event_id"\].*none of the files was imported/s),
+  });
 });
 
 test('--strict warns of an amount that no total can read, and says that it imports the record', async () => {
