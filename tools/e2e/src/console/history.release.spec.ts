@@ -59,7 +59,7 @@ site.pageTest("a sender's events are found by a key with a slash, and without a 
   ];
   await site.send('pushes', events, '/v1/in/acme/pushes');
   const page = await open('streams/acme.pushes/documents/repo');
-  await page.click('.grid a');
+  await page.click('.grid td a');
   await page.click('a:has-text("Events of ada%2Fshop")');
   await shows(page, '.grid:has-text("Arrived")', 'placed');
   for (const [key, type] of Object.entries({ '(none)': 'ping', 'ada/shop': 'placed' })) {
