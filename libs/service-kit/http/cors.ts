@@ -39,7 +39,8 @@ const EXPOSED = [
 ].join(', ');
 /** The headers that a page can send, beside those that browsers always allow. */
 const HEADERS =
-  'Authorization, Content-Type, Content-Encoding, Idempotency-Key, Last-Event-ID, X-Request-Id, X-Tenant-ID, traceparent, tracestate';
+  'Authorization, Content-Type, Content-Encoding, Idempotency-Key, Last-Event-ID, Tidemark-Rows, X-Request-Id, ' +
+  'X-Tenant-ID, traceparent, tracestate';
 const PREFLIGHT_SECS = '600';
 
 /**

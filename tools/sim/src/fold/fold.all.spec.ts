@@ -29,7 +29,7 @@ test(
       addFoldCounts(counts, others.anomalies);
     }
     // These storms have no projections. Those of states.all.spec.ts must emit.
-    const { emitted: _, ...met } = counts;
+    const { emitted: _, voidTold: __, ...met } = counts;
     expect(Object.entries(met).filter(([, count]) => count === 0)).toEqual([]);
   },
   HANG_MS,
