@@ -26,6 +26,10 @@ export const mayBeEmitted = (table: string): boolean => table.endsWith(EMITTED);
 
 export const emittedListName = (stream: string): string => `${stream}~emitted`;
 
+/** Returns the table whose list the stream is, or null. */
+export const parseEmittedListName = (name: string): string | null =>
+  /^([\w%-]+\.[\w%-]+)~emitted$/.exec(name)?.[1] ?? null;
+
 export const emitStartsName = (stream: string): string => `${stream}~emit-starts`;
 
 const EVENT = { envelopeVersion: 1, domain: 'event', field: 'body', opType: 'set', site: 0n, author: '' };
