@@ -6,7 +6,7 @@ import type { HoleApplier } from './holes.ts';
 import type { Rebuilds } from '../epochs/rebuilds.ts';
 import { canResume } from '../epochs/epoch-step.ts';
 import { hasProjections } from '../projections/projections.ts';
-import type { StreamRevisions } from '../totals/revisions.ts';
+import type { StreamRevisions } from '../code/stream-revisions.ts';
 
 export interface BuildApplierOptions {
   readonly opStore: OpStore;

@@ -28,15 +28,16 @@ import type { FoldMetrics } from '../report.ts';
 import type { FoldTimelines } from '../epochs/restores.ts';
 import { RowSearches } from '../epochs/row-searches.ts';
 import { without } from '../watermark/seq-ranges.ts';
-import { type StreamRevisions, hasReducersOf } from '../totals/revisions.ts';
-import type { Emitter } from '../projections/emitter.ts';
+import type { StreamRevisions } from '../code/stream-revisions.ts';
+import { hasReducersOf } from '../totals/revisions.ts';
+import type { Emitter } from '../emit/emitter.ts';
 import { withCodeOf } from '../epochs/relabel.ts';
 import { totalsOf } from '../totals/epoch-totals.ts';
 import { OrderedFolds } from '../ordered/ordered-folds.ts';
-import { VoidRecords } from '../ordered/void-records.ts';
+import { VoidRecords } from '../emit/void-records.ts';
 import { emptyWatermark } from '../watermark/watermark.ts';
 import type { Projections } from '../projections/projections.ts';
-import { isEdited, isMixed } from '../reducers/edits.ts';
+import { isEdited, isMixed } from '../code/edits.ts';
 
 export interface StreamApplierOptions extends Pick<RebuildsOptions, 'partitions'> {
   readonly opStore: OpStore;

@@ -1,6 +1,6 @@
 import { NOTHING_FOLDED, type StoredMark } from '@tidemark/views';
 import { MemoryTables, PER_CUSTOMER } from '../testing/totals.ts';
-import { StreamRevisions } from '../totals/revisions.ts';
+import { StreamRevisions } from '../code/stream-revisions.ts';
 import { type EpochFacts, isOutdated, nextEpochStep } from './epoch-step.ts';
 
 const S = '0.events';

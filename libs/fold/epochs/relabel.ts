@@ -3,9 +3,10 @@
 import { type MarkNotes, NO_NOTES, type ProjectionsEntry, type StoredMark } from '@tidemark/views';
 import { isDeepStrictEqual } from 'node:util';
 import { projectedKinds } from '../projections/projections.ts';
-import { hasOtherRules, withOnlyDigests } from '../reducers/edits.ts';
+import { hasOtherRules, withOnlyDigests } from '../code/edits.ts';
 import { ANY_DOMAIN, type Reducer, ownsKind } from '../reducers/reducer.ts';
-import { type StreamRevisions, hasReducersOf, isOfLaterRelease, revisionOf } from '../totals/revisions.ts';
+import type { StreamRevisions } from '../code/stream-revisions.ts';
+import { hasReducersOf, isOfLaterRelease, revisionOf } from '../totals/revisions.ts';
 
 export type Label = Pick<StoredMark, 'revisions'> & { readonly notes: MarkNotes | undefined };
 

@@ -1,7 +1,7 @@
 import type { StoredMark, Views } from '@tidemark/views';
 import { definitionOf, removedIn, definitionIn } from '../totals/revisions.ts';
-import { startsKindOf } from '../projections/emit-starts.ts';
-import { traceKindOf } from '../projections/record-trace.ts';
+import { startsKindOf } from '../projections/starts-kind.ts';
+import { traceKindOf } from '../emit/record-trace.ts';
 import { failuresOf, ownerFailuresOf } from '../projections/failures.ts';
 
 /**

@@ -2,7 +2,7 @@ import type { Gap, OpStore, StreamLifetime } from '@tidemark/op-store';
 import type { SeqRange, StoredMark } from '@tidemark/views';
 import type { Logger } from '@tidemark/kernel';
 import { hasProjections } from '../projections/projections.ts';
-import { type EmitTimelines, type StoredRecordsOptions, repairLosses } from '../projections/stored-records.ts';
+import { type EmitTimelines, type StoredRecordsOptions, repairLosses } from '../emit/stored-records.ts';
 import type { MarkSaver } from './mark-saver.ts';
 import type { Rebuilds } from './rebuilds.ts';
 import type { RowSearches } from './row-searches.ts';

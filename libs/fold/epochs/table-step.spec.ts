@@ -1,7 +1,7 @@
 import type { FoldRules } from '@tidemark/tables';
 import { type MarkNotes, NOTHING_FOLDED, NO_NOTES, type StoredMark } from '@tidemark/views';
 import { MemoryTables, aTotal } from '../testing/totals.ts';
-import { StreamRevisions } from '../totals/revisions.ts';
+import { StreamRevisions } from '../code/stream-revisions.ts';
 import {
   type BuildEvent,
   type StreamEpochFacts,

@@ -1,4 +1,4 @@
-import { checkedReducers } from '../reducers/load.ts';
+import { checkedReducers } from '../module/load.ts';
 import { withBuiltIn } from '../reducers/undeclared.ts';
 import { ACCOUNT, LENGTH, ProjectionRig, STREAM, lastEntry } from '../testing/projections.ts';
 import { forecaster } from './forecast.ts';

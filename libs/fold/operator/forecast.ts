@@ -2,11 +2,11 @@ import type { OpStore } from '@tidemark/op-store';
 import type { StoredMark, Views } from '@tidemark/views';
 import { Rebuilds } from '../epochs/rebuilds.ts';
 import { type FoldTimelines, jumpedAbove } from '../epochs/restores.ts';
-import { Code, type CodeOptions } from '../reducers/code.ts';
+import { Code, type CodeOptions } from '../code/code.ts';
 import { revisionsOf } from '../reducers/reducer.ts';
 import { NO_METRICS, SILENT_LOG } from '../report.ts';
 import { findRefusals } from '../refusals/mismatch.ts';
-import { StreamRevisions } from '../totals/revisions.ts';
+import { StreamRevisions } from '../code/stream-revisions.ts';
 import { emptyWatermark } from '../watermark/watermark.ts';
 
 interface ForecastOptions extends CodeOptions {

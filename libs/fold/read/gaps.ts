@@ -2,7 +2,7 @@ import type { Views } from '@tidemark/views';
 import type { GapReason, TotalGap } from '@tidemark/wire';
 import { GAPS, KEPT } from '../totals/gaps.ts';
 import { isFirstFormat, removedIn } from '../totals/revisions.ts';
-import { BODY } from '../ordered/ordered-fold.ts';
+import { BODY } from '../ordered-fold.ts';
 import { MergedViews } from './merge.ts';
 import type { TableMarks } from './table-marks.ts';
 

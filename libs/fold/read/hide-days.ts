@@ -1,6 +1,6 @@
 // The days of a stored group serve only queries, and no response shows them.
 import type { Document } from '@tidemark/views';
-import { BODY } from '../ordered/ordered-fold.ts';
+import { BODY } from '../ordered-fold.ts';
 import type { Total } from '../totals/total.ts';
 import type { Reader } from './merge.ts';
 

@@ -1,4 +1,4 @@
-import { checkedReducers } from '../reducers/load.ts';
+import { checkedReducers } from '../module/load.ts';
 import { ACCOUNT, LENGTH, ProjectionRig, STREAM } from '../testing/projections.ts';
 import { readProjectionStates } from './projection-states.ts';
 

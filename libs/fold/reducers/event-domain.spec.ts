@@ -5,7 +5,7 @@ import { findDocuments } from '../read/documents.ts';
 import { Rig, anEvent, settle } from '../testing/rig.ts';
 import { compileDeclaration } from './compile.ts';
 import { type DomainDeclaration, digestOf } from './declaration.ts';
-import { checkedReducers } from './load.ts';
+import { checkedReducers } from '../module/load.ts';
 import { type Reducer, Reducers } from './reducer.ts';
 import { withBuiltIn } from './undeclared.ts';
 

@@ -14,7 +14,7 @@ import { eventReducer } from './event-reducer.ts';
 import { Reducers } from './reducer.ts';
 import { emptyWatermark } from '../watermark/watermark.ts';
 import type { LoadedReducers } from './compile.ts';
-import { loadReducers } from './load.ts';
+import { loadReducers } from '../module/load.ts';
 
 const exampleFile = (name: string): string => resolve(import.meta.dirname, '../../../docs/examples', name);
 

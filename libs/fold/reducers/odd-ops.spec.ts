@@ -7,7 +7,7 @@ import { Reducers } from './reducer.ts';
 import { anyTaskOp } from '../testing/tasks/arbitrary-op.ts';
 import type { Folded } from '../testing/tasks/canonical.ts';
 import { exampleReducers, fold, parsed, taskReducers, textsOf } from '../testing/tasks/fold.ts';
-import { checkedReducers } from './load.ts';
+import { checkedReducers } from '../module/load.ts';
 
 /** The catalogue's documented exceptions from "any order": each has one result here. */
 describe('ops that a well-behaved log does not hold', () => {

@@ -5,7 +5,7 @@ import { Copies } from '../projections/copies.ts';
 import { installClock } from '../projections/event-clock.ts';
 import { ProjectionRig, STREAM, lastEntry } from '../testing/projections.ts';
 import { anEvent } from '../testing/rig.ts';
-import { checkedReducers } from './load.ts';
+import { checkedReducers } from '../module/load.ts';
 import { type Reduced, Reducers } from './reducer.ts';
 import { withBuiltIn } from './undeclared.ts';
 

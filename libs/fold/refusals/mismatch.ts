@@ -2,11 +2,12 @@
 import type { FoldRules } from '@tidemark/tables';
 import type { StoredMark } from '@tidemark/views';
 import { hasProjections } from '../projections/projections.ts';
-import { digestsIn, isBuiltInDigest, isEdited, isMixed, sameCodeText } from '../reducers/edits.ts';
+import { digestsIn, isBuiltInDigest, isEdited, isMixed, sameCodeText } from '../code/edits.ts';
 import type { Reducer } from '../reducers/reducer.ts';
 import { haveSameVoids } from '../totals/comparison.ts';
 import { findClash } from '../totals/epoch-totals.ts';
-import { type StreamRevisions, definitionIn, isOfLaterRelease, revisionOf } from '../totals/revisions.ts';
+import type { StreamRevisions } from '../code/stream-revisions.ts';
+import { definitionIn, isOfLaterRelease, revisionOf } from '../totals/revisions.ts';
 import { ReadRefusal } from './reasons.ts';
 
 /** Returns why the worker refuses reads of the epoch. `isFinal`: no rebuild can replace it. */

@@ -5,7 +5,7 @@ import type { Change, Projection } from '../projections/projection.ts';
 import { findDocument, findDocuments } from '../read/documents.ts';
 import type { Tolerance } from '../read/kind-checks.ts';
 import type { Reducer } from '../reducers/reducer.ts';
-import { checkedReducers } from '../reducers/load.ts';
+import { checkedReducers } from '../module/load.ts';
 import { withBuiltIn } from '../reducers/undeclared.ts';
 import type { FoldWorker, FoldWorkerOptions } from '../worker/fold-worker.ts';
 import { Rig, anEvent } from './rig.ts';

@@ -5,7 +5,7 @@ import { MemoryViews } from '@tidemark/views/testing';
 import { ReducedRules } from '../move/cell-rules.ts';
 import { moveViews } from '../move/move-views.ts';
 import { repairView, wrongDocuments } from '../operator/verify-view.ts';
-import { checkedReducers } from '../reducers/load.ts';
+import { checkedReducers } from '../module/load.ts';
 import { withBuiltIn } from '../reducers/undeclared.ts';
 import { EMITTED, EmitRig, LETTERS, SILENT, disturbedBy, emitting, voidOf } from '../testing/emit.ts';
 import { ACCOUNT, type Entry, STREAM } from '../testing/projections.ts';

@@ -10,10 +10,11 @@ const FOLD_LAYERS = [
   ['epochs'],
   ['report.ts'],
   ['refusals', 'ordered'],
-  ['totals'],
+  ['code', 'emit'],
+  ['totals', 'module'],
   ['reducers', 'watermark'],
   ['projections'],
-  ['ordered/ordered-fold.ts'],
+  ['ordered-fold.ts'],
 ];
 
 const layerOf = (part: string): number => FOLD_LAYERS.findIndex((parts) => parts.includes(part));

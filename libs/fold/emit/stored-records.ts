@@ -5,7 +5,7 @@ import type { StoredMark, Views } from '@tidemark/views';
 import { I64_MAX, withoutPartition } from '@tidemark/wire';
 import { EmitStarts } from './emit-starts.ts';
 import { emittedStreamOf } from './emitted-tables.ts';
-import { projectedKinds } from './projections.ts';
+import { projectedKinds } from '../projections/projections.ts';
 import type { RecordTrace, TraceEnds, TracedRecord, YieldNow } from './record-trace.ts';
 
 export interface EmitTimelines {

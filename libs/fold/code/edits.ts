@@ -1,7 +1,7 @@
 // Before a worker folds an op, the mark gets the digest of its reducer. So the mark shows whose code has folded the
 // epoch, and whether that has mixed two sets of rules (PRJ-4).
 import type { MarkNotes, StoredMark } from '@tidemark/views';
-import { ANY_DOMAIN, type Reducer } from './reducer.ts';
+import { ANY_DOMAIN, type Reducer } from '../reducers/reducer.ts';
 
 /** Digests share one stored text, because earlier releases keep that and drop unknown notes. */
 const SEPARATOR = '+';

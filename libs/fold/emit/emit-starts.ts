@@ -8,15 +8,15 @@
 import { highest, lowest } from '@tidemark/kernel';
 import { type Member, NO_NOTES, type StoredMark, type Views } from '@tidemark/views';
 import { I64_MAX } from '@tidemark/wire';
-import { ANY_KEY, failuresOf, mayHaveFailed } from './failures.ts';
-import { type Projections, projectedKinds } from './projections.ts';
+import { ANY_KEY, failuresOf, mayHaveFailed } from '../projections/failures.ts';
+import { type Projections, projectedKinds } from '../projections/projections.ts';
+import { startsKindOf } from '../projections/starts-kind.ts';
 import { RecordTrace, type TracedRecord, type YieldNow, seqChange } from './record-trace.ts';
 import { droppingVanished } from './vanished-keys.ts';
 
 /** Returns the seq of the first event of a key. */
 export type Starts = (key: string) => bigint;
 
-const PREFIX = '(emits) ';
 const FIELD = 'body';
 /** Has the first cause of the records that a restore has lost, for all keys and for each that had caught up. */
 const LOST = 'lost';
@@ -27,10 +27,6 @@ const SEARCHED = 'searched';
 /** In a build it has the cause of the newest record that the log had before the void was told. */
 const RECORDED = 'recorded';
 const PAGE_KEYS = 500;
-
-export const startsKindOf = (kind: string): string => PREFIX + kind;
-
-export const isStartsKind = (kind: string): boolean => kind.startsWith(PREFIX);
 
 /** The seq through which the states of the epoch are complete. */
 export const statesThrough = ({ notes, watermark }: StoredMark): bigint => notes?.pausedAt ?? watermark.foldedThrough;

@@ -30,7 +30,7 @@ interface Opened {
 function open(...files: (string | ReducerSettings)[]): Opened[] {
   const settings = files.map((file) => (typeof file === 'string' ? { FOLD_REDUCERS: file } : file));
   const script = `
-    const { openReducers } = await import('./libs/fold/reducers/files.ts');
+    const { openReducers } = await import('./libs/fold/module/files.ts');
     const results = [];
     for (const settings of JSON.parse(process.argv[1]))
       results.push(await openReducers(settings).then(

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { StoredMark, Views } from '@tidemark/views';
-import { BODY } from '../ordered/ordered-fold.ts';
-import { ANY_KEY, failuresOf } from './failures.ts';
+import { BODY } from '../ordered-fold.ts';
+import { ANY_KEY, failuresOf } from '../projections/failures.ts';
 
 /** Returns the entries without those whose key the event at `cause` no longer has. */
 export type DropVanished = <Entry extends { readonly key: string; readonly cause: bigint }>(

@@ -1,8 +1,8 @@
 import { emittedTable } from '@tidemark/wire';
 import type { Projection } from '../projections/projection.ts';
-import type { Spot } from './declaration.ts';
-import { eventReducer } from './event-reducer.ts';
-import { type Reducer, ownsKind } from './reducer.ts';
+import type { Spot } from '../reducers/declaration.ts';
+import { eventReducer } from '../reducers/event-reducer.ts';
+import { type Reducer, ownsKind } from '../reducers/reducer.ts';
 
 /** Each mark names all of them. */
 const PROJECTIONS_MAX = 100;

@@ -8,7 +8,7 @@
 import type { ReducerRevisions, StoredMark } from '@tidemark/views';
 import { NO_PROJECTIONS, type Projections, projectedKinds } from '../projections/projections.ts';
 import { digestOf, digestsIn, isBuiltInDigest } from './edits.ts';
-import { type Reducer, revisionsOf } from './reducer.ts';
+import { type Reducer, revisionsOf } from '../reducers/reducer.ts';
 
 export interface CodeOptions {
   readonly reducers: readonly Reducer[];

@@ -2,11 +2,11 @@ import { Fault, type Logger, LruMap, asFault, highest } from '@tidemark/kernel';
 import type { FoldTables } from '@tidemark/tables';
 import type { StoredMark } from '@tidemark/views';
 import { EmitStarts, type Starts, continues, hasNoStates, statesThrough } from './emit-starts.ts';
-import { ANY_KEY } from './failures.ts';
+import { ANY_KEY } from '../projections/failures.ts';
 import { EmittedTables, type EmittedTablesOptions, emittedStreamOf } from './emitted-tables.ts';
 import { LoggedStarts, readLoggedStart } from './logged-starts.ts';
-import { NO_PROJECTIONS, type Projections } from './projections.ts';
-import type { EmittedRecord } from './state-fold.ts';
+import { NO_PROJECTIONS, type Projections } from '../projections/projections.ts';
+import type { EmittedRecord } from '../projections/state-fold.ts';
 import { type StoredRecordsOptions, findLoss, findNewestCause, traceRecords } from './stored-records.ts';
 
 export interface EmitterOptions extends Omit<EmittedTablesOptions, 'timelines'>, StoredRecordsOptions {
