@@ -6,14 +6,14 @@ import { shellCommand } from '@tidemark/wire/shell';
 import type { Warning } from './result.ts';
 
 /** The arguments and options of a query or an invoice. The arguments begin with its table and its total. */
-interface Call {
+interface CommandInput {
   readonly args: readonly string[];
   readonly values: Readonly<Record<string, string | undefined>>;
 }
 
 /** The command whose result was judged. */
 export interface Origin {
-  readonly call: Call;
+  readonly call: CommandInput;
   readonly stream: string;
   readonly query: QueryParameters;
   /** The place of the earlier invoices. Null if there are none, and undefined if the command does not know. */
@@ -127,12 +127,12 @@ function formatEventsCommand({ cause = '', field = '', query }: Warning, origin:
   return formatQueryCommand(origin.call, { ...range, where, events });
 }
 
-function formatQueryCommand(call: Call, options: Call['values']): string {
+function formatQueryCommand(call: CommandInput, options: CommandInput['values']): string {
   const target = pickOptions(call, 'tenant', 'fold', 'relay');
   return shellCommand(['query', ...call.args.slice(0, 2)], { ...options, ...target });
 }
 
 /** Returns these options of the call, and those that say who calls. */
-function pickOptions({ values }: Call, ...names: string[]): Call['values'] {
+function pickOptions({ values }: CommandInput, ...names: string[]): CommandInput['values'] {
   return Object.fromEntries([...names, 'context', 'token-file'].map((name) => [name, values[name]]));
 }

@@ -6,10 +6,10 @@ import { RelayClient as PlainRelayClient } from './plain/relay.ts';
 import type { ServiceOptions } from './service.ts';
 import { httpResponse, opsOf, ScriptedService } from './testing/service.ts';
 
-type Call = keyof ConsumerClient | keyof IngestClient | keyof FoldClient | keyof PlainRelayClient;
+type ClientMethod = keyof ConsumerClient | keyof IngestClient | keyof FoldClient | keyof PlainRelayClient;
 
 /** The compiler asks for an entry for every new method. */
-function callsWith(options: ServiceOptions): Record<Call, () => Promise<unknown>> {
+function callsWith(options: ServiceOptions): Record<ClientMethod, () => Promise<unknown>> {
   const relay = new ConsumerClient(options);
   const ingest = new IngestClient(options);
   const fold = new FoldClient(options);
@@ -45,7 +45,7 @@ function throwError(outcome: object): void {
   if ('error' in outcome && outcome.error !== null) throw outcome.error;
 }
 
-test.each<[status: number, body: string, accepting: Call[]]>([
+test.each<[status: number, body: string, accepting: ClientMethod[]]>([
   [200, '<html>', []],
   [200, '', []],
   [200, 'null', []],

@@ -3,7 +3,7 @@ import https from 'node:https';
 import type { HttpResponse } from '@tidemark/service-kit/plain';
 import type { ConsoleSettings } from './config.ts';
 
-interface Call {
+interface ForwardedRequest {
   readonly method: string;
   /** The percent-encoded path, with its query. */
   readonly path: string;
@@ -72,13 +72,13 @@ export function refusal(status: number, error: string, outcome = 'not-done'): Ht
  * Passes a call of the page on with the caller's own credentials, once. Never rejects. The status is 502 if the
  * connection fails, and 504 if the service responds neither to the call nor to a probe.
  */
-export async function forward(name: string, call: Call, settings: ConsoleSettings): Promise<HttpResponse> {
+export async function forward(name: string, call: ForwardedRequest, settings: ConsoleSettings): Promise<HttpResponse> {
   const service = SERVICES.find((candidate) => candidate.name === name);
   if (!service?.routes.test(`${call.method} ${call.path}`)) return refusal(404, 'the console does not use this route');
   if (!/^[\w-]*$/.test(call.tenant ?? '')) return refusal(400, 'a tenant has only letters, digits, _ and -');
   const base = new URL(settings[service.setting]);
   const signal = AbortSignal.timeout(CALL_MS_MAX);
-  const send = (request: Call) =>
+  const send = (request: ForwardedRequest) =>
     exchange(base, request, signal).catch(async ({ code, message }: NodeJS.ErrnoException) => {
       const isUndone = request.method === 'GET' || code === 'ECONNREFUSED' || code === 'ENOTFOUND';
       const outcome = isUndone ? 'not-done' : 'unknown';
@@ -110,7 +110,7 @@ const isAlive = (base: URL): Promise<boolean> =>
   );
 
 /** Each call has its own connection, so that a load balancer shows the page all replicas in turn. */
-async function exchange(base: URL, call: Call, signal: AbortSignal): Promise<HttpResponse> {
+async function exchange(base: URL, call: ForwardedRequest, signal: AbortSignal): Promise<HttpResponse> {
   const { method, path, authorization, tenant, body } = call;
   const headers = {
     accept: 'application/json',

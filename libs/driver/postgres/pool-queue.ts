@@ -17,7 +17,7 @@ interface PoolQueueOptions<Client> extends Queueing {
   readonly connect: () => Promise<Client>;
 }
 
-interface Call<Client> extends PromiseWithResolvers<Client> {
+interface WaitingCall<Client> extends PromiseWithResolvers<Client> {
   readonly sinceTick: number;
 }
 
@@ -30,10 +30,10 @@ const TICK_MS = 100;
  */
 export class PoolQueue<Client extends { release(): void }> {
   readonly #options: PoolQueueOptions<Client>;
-  readonly #waiting = new Set<Call<Client>>();
-  readonly #urgent = new Set<Call<Client>>();
+  readonly #waiting = new Set<WaitingCall<Client>>();
+  readonly #urgent = new Set<WaitingCall<Client>>();
   /** Calls that have waited, and whose connection is being made. */
-  readonly #connecting = new Set<Call<Client>>();
+  readonly #connecting = new Set<WaitingCall<Client>>();
   readonly #lent = new Set<Client>();
   /** Connections that are lent or being made. */
   #used = 0;
@@ -85,7 +85,7 @@ export class PoolQueue<Client extends { release(): void }> {
     void this.#serve(call);
   }
 
-  async #serve(call: Call<Client>): Promise<void> {
+  async #serve(call: WaitingCall<Client>): Promise<void> {
     this.#connecting.add(call);
     try {
       const client = await this.#connect();
@@ -109,7 +109,7 @@ export class PoolQueue<Client extends { release(): void }> {
     this.#isTicking = false;
   }
 
-  #rejectOverdue(calls: Set<Call<Client>>): void {
+  #rejectOverdue(calls: Set<WaitingCall<Client>>): void {
     const { where, poolMax, poolMaxSetting, acquireTimeoutMs, busyTimeoutMs = acquireTimeoutMs } = this.#options;
     const isSilent = this.#msSince(this.#lastResponseTick) >= acquireTimeoutMs;
     const timeoutMs = isSilent ? acquireTimeoutMs : busyTimeoutMs;

@@ -11,26 +11,26 @@ const op = fc
   .map(anOp);
 
 /** A call with its arguments, in a namespace of its own per run. */
-type Call = (store: OpStore, run: number) => Promise<unknown>;
+type StoreCall = (store: OpStore, run: number) => Promise<unknown>;
 
-const call: fc.Arbitrary<Call> = fc.oneof(
+const call: fc.Arbitrary<StoreCall> = fc.oneof(
   fc.tuple(stream, fc.array(op, { maxLength: 6 })).map(
-    ([name, ops]): Call =>
+    ([name, ops]): StoreCall =>
       (store, run) =>
         store.append(`${run} ${name}`, ops),
   ),
   fc.tuple(stream, fc.bigInt({ min: -2n, max: 12n }), fc.nat({ max: 12 }), fc.nat({ max: 3000 })).map(
-    ([name, after, limit, bytesMax]): Call =>
+    ([name, after, limit, bytesMax]): StoreCall =>
       (store, run) =>
         store.read(`${run} ${name}`, after, limit, bytesMax),
   ),
   fc.tuple(fc.option(stream, { nil: null }), fc.nat({ max: 6 })).map(
-    ([name, limit]): Call =>
+    ([name, limit]): StoreCall =>
       (store, run) =>
         store.streams(name === null ? null : `${run} ${name}`, limit),
   ),
   stream.map(
-    (name): Call =>
+    (name): StoreCall =>
       (store, run) =>
         store.head(`${run} ${name}`),
   ),

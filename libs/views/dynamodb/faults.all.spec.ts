@@ -1,5 +1,5 @@
 import {
-  type Call,
+  type DynamoCall,
   type FaultProxy,
   type Rule,
   callsOf,
@@ -46,7 +46,7 @@ const through = (foldedThrough: bigint) => ({ ...NOTHING_FOLDED, foldedThrough }
 const updates = callsOf('UpdateItem');
 
 /** Writes of marks, past the registry of streams. */
-const marks = ({ name, body }: Call) =>
+const marks = ({ name, body }: DynamoCall) =>
   name === 'UpdateItem' && (body['Key'] as { readonly sk: { readonly S: string } }).sk.S === '.mark';
 
 /** Serves nothing of a batch. */

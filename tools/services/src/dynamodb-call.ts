@@ -11,7 +11,7 @@ export interface Action {
 }
 
 /** One request to DynamoDB. */
-export interface Call {
+export interface DynamoCall {
   /** Such as `TransactWriteItems`. */
   readonly name: string;
   readonly body: Readonly<Record<string, unknown>>;
@@ -35,13 +35,13 @@ interface ItemRequest {
 }
 
 /** Returns null for anything that is not a DynamoDB request, such as a check whether the server is up. */
-export function readCall(target: string | undefined, body: Uint8Array): Call | null {
+export function readCall(target: string | undefined, body: Uint8Array): DynamoCall | null {
   const name = /^DynamoDB\w*_\d+\.(\w+)$/.exec(target ?? '')?.[1];
   if (name === undefined) return null;
   return callOf(name, JSON.parse(Buffer.from(body).toString()) as Record<string, unknown>);
 }
 
-export function callOf(name: string, body: Readonly<Record<string, unknown>>): Call {
+export function callOf(name: string, body: Readonly<Record<string, unknown>>): DynamoCall {
   return { name, body, actions: actionsOf(name, body), isTransaction: name.startsWith('Transact'), costs: [] };
 }
 

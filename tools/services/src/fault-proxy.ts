@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { Agent, type IncomingMessage, type ServerResponse, createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { type Call, readCall } from './dynamodb-call.ts';
+import { type DynamoCall, readCall } from './dynamodb-call.ts';
 import { accessDenied, deniedAction, rightFor } from './policies.ts';
 import { TcpProxy } from './tcp-proxy.ts';
 import { WriteUnits } from './write-units.ts';
@@ -16,10 +16,10 @@ export type ProxyResponse =
   | { readonly kind: 'lost' };
 
 /** Goes on with the next rule, and in the end to the stand-in. */
-export type Forward = (call: Call) => Promise<ProxyResponse>;
+export type Forward = (call: DynamoCall) => Promise<ProxyResponse>;
 
 /** Sees every call on its way, and may answer it, change it, keep it, or forward it and change the answer. */
-export type Rule = (call: Call, forward: Forward) => Promise<ProxyResponse>;
+export type Rule = (call: DynamoCall, forward: Forward) => Promise<ProxyResponse>;
 
 /** What went through since the last look. */
 export interface Traffic {

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Call, callOf } from './dynamodb-call.ts';
+import { type DynamoCall, callOf } from './dynamodb-call.ts';
 import type { ProxyResponse, Rule } from './fault-proxy.ts';
 import { accessDenied } from './policies.ts';
 
-export type Match = (call: Call) => boolean;
+export type Match = (call: DynamoCall) => boolean;
 
 /** Every call of that name, such as `Query`. */
 export const callsOf =
@@ -108,16 +108,16 @@ export function delay(ms: number, match: Match = () => true): Rule {
 export interface Hold {
   readonly rule: Rule;
   /** Resolves with the first call that is kept. */
-  readonly arrived: Promise<Call>;
+  readonly arrived: Promise<DynamoCall>;
   /** Lets go all that are kept, and every later one. A caller that has given up since is no reason not to forward. */
   release(): void;
 }
 
 /** Keeps calls before they are forwarded, or (`after`) their answers. */
 export function hold(match: Match, where: 'before' | 'after' = 'before'): Hold {
-  const arrived = Promise.withResolvers<Call>();
+  const arrived = Promise.withResolvers<DynamoCall>();
   const released = Promise.withResolvers<void>();
-  const wait = (call: Call): Promise<void> => {
+  const wait = (call: DynamoCall): Promise<void> => {
     arrived.resolve(call);
     return released.promise;
   };
@@ -158,7 +158,7 @@ type BatchOfTable = readonly unknown[] | { readonly Keys: readonly unknown[] };
 
 const API = 'com.amazonaws.dynamodb.v20120810#';
 
-function throttled(call: Call): ProxyResponse {
+function throttled(call: DynamoCall): ProxyResponse {
   if (call.isTransaction) return cancelled(call.actions.map((_, i) => (i === 0 ? 'ThrottlingError' : 'None')));
   return failure(`${API}ProvisionedThroughputExceededException`, { message: 'The level of throughput was exceeded.' });
 }

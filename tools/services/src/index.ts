@@ -3,7 +3,7 @@ export { chromiumProgram } from './chromium.ts';
 export { type ComposeModel, composeViolations } from './compose-rules.ts';
 export { composeCommand } from './compose.ts';
 export { cacheFolder, DEBIAN_SUITES, debianFile, systemPackage } from './debian.ts';
-export { type Call, type Cost } from './dynamodb-call.ts';
+export { type DynamoCall, type Cost } from './dynamodb-call.ts';
 export * from './fault-proxy.ts';
 export * from './fault-rules.ts';
 export { fetchPrograms } from './fetch.ts';

@@ -1,4 +1,4 @@
-import type { Action, Attribute, Call, Cost, Item } from './dynamodb-call.ts';
+import type { Action, Attribute, DynamoCall, Cost, Item } from './dynamodb-call.ts';
 
 const WRITES = new Set(['PutItem', 'UpdateItem', 'DeleteItem', 'ConditionCheckItem', 'BatchWriteItem']);
 
@@ -16,7 +16,7 @@ export class WriteUnits {
     this.#keyNames = keyNames;
   }
 
-  async costs(call: Call): Promise<Cost[]> {
+  async costs(call: DynamoCall): Promise<Cost[]> {
     const writes = call.actions.filter(({ name, item }) => WRITES.has(name) && item !== undefined);
     return Promise.all(
       writes.map(async (action) => {
@@ -27,7 +27,7 @@ export class WriteUnits {
   }
 
   /** The call was stored. */
-  async stored(call: Call): Promise<void> {
+  async stored(call: DynamoCall): Promise<void> {
     for (const action of call.actions) {
       if (action.item === undefined || !/^(Put|Update|BatchWrite)Item$/.test(action.name)) continue;
       const bytes = writtenBytes(call, action);
@@ -42,7 +42,7 @@ export class WriteUnits {
 }
 
 /** A single update is taken to store all its values. */
-function writtenBytes({ name, body }: Call, { item }: Action): number {
+function writtenBytes({ name, body }: DynamoCall, { item }: Action): number {
   return itemBytes({ ...item, ...(name === 'UpdateItem' && (body['ExpressionAttributeValues'] as Item)) });
 }
 

@@ -10,7 +10,7 @@ import { copyFile } from 'node:fs/promises';
 import { opLogFile } from '@tidemark/stores/files';
 import { openOpLog, readerConfig } from '@tidemark/stores/op-log';
 import { foldSettings } from '../config.ts';
-import { EmitLog } from './emit-log.ts';
+import { EmitLogOpener } from './emit-log.ts';
 
 const time = new ManualTime();
 const SEAL = { version: 0n, id: 'move', state: 'sealed', other: 'postgres', base: 0n } as const;
@@ -25,11 +25,11 @@ function newSettings() {
   return parseSettings(foldSettings, 'FOLD_', { TIDEMARK_DATA: folder });
 }
 
-async function emitLogOf(settings: ReturnType<typeof newSettings>): Promise<EmitLog> {
+async function emitLogOf(settings: ReturnType<typeof newSettings>): Promise<EmitLogOpener> {
   const { context } = new TestProcess('fold-worker', time);
   const config = readerConfig(settings, {});
   const reader = await openOpLog(config, context, () => ({ round() {}, hole() {}, collision() {} }));
-  const emitLog = new EmitLog({ settings, context, config, reader, archive: null, onAppend() {} });
+  const emitLog = new EmitLogOpener({ settings, context, config, reader, archive: null, onAppend() {} });
   closers.push(
     () => reader.opStore.close(),
     () => emitLog.close(),

@@ -1,6 +1,6 @@
 import { PushedChains } from '../dynamodb/pushed-chains.ts';
 
-export interface Call {
+export interface LedgerCall {
   readonly customer: string;
   readonly cents: bigint;
   /** The record as it is posted. */
@@ -14,12 +14,12 @@ const EVENT_BYTES = 300;
 export class TrafficLedger {
   /** The month of all events. It has ended, so that it can be billed. */
   readonly month = new Date(Date.now() - 40 * 86_400_000).toISOString().slice(0, 7);
-  readonly posted: Call[] = [];
+  readonly posted: LedgerCall[] = [];
   readonly pushed = new PushedChains();
   #made = 0;
 
   /** Each event has an amount of its own, so that a lost and a doubled event cannot cancel out. */
-  makeCalls(length: number): Call[] {
+  makeCalls(length: number): LedgerCall[] {
     return Array.from({ length }, () => {
       const nth = ++this.#made;
       const id = String(nth).padStart(36, 'e');

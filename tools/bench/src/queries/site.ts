@@ -11,7 +11,7 @@ import type { Build } from '../whole-path/systems.ts';
 
 export type Store = 'sqlite' | 'postgres';
 
-export interface Call {
+export interface QueriedCall {
   readonly customer: string;
   readonly time: string;
   readonly model?: string;
@@ -21,7 +21,7 @@ export interface Call {
 /** Calls in the order of their times. They are computed, so that they take no memory. */
 export interface Calls {
   readonly count: number;
-  at(nth: number): Call;
+  at(nth: number): QueriedCall;
 }
 
 export const STREAM = '0.calls';
@@ -100,7 +100,7 @@ export async function loadCalls(relay: Server, fold: Server, calls: Calls): Prom
   }
 }
 
-function buildOp({ cents, ...call }: Call, nth: number, arrival: string): object {
+function buildOp({ cents, ...call }: QueriedCall, nth: number, arrival: string): object {
   const id = String(nth).padStart(9, '0');
   return {
     envelope_version: 1,

@@ -4,7 +4,7 @@ import { Deployment, untilPasses } from '../testing/deployment.ts';
 import { root } from '../testing/root.ts';
 import type { Servers } from '../testing/servers.ts';
 
-export interface Call {
+export interface BilledCall {
   readonly event_id: string;
   readonly customer: string;
   readonly time: string;
@@ -35,7 +35,7 @@ export class BilledSite extends Deployment {
   /** The folder of the invoices. */
   invoices = 'invoices';
   /** Adds the fields that the table's sender always has. */
-  complete: (event: Call) => object = (event) => event;
+  complete: (event: BilledCall) => object = (event) => event;
   #table: Record<string, unknown> = { id_field: 'event_id', require_id: true, revision: 0, totals: { usage: USAGE } };
 
   constructor(servers: Servers | null) {
@@ -74,7 +74,7 @@ export class BilledSite extends Deployment {
   }
 
   send(...events: object[]): Promise<{ duplicates: number }> {
-    return this.post('ingest', '/v1/ingest?table=calls', { body: (events as Call[]).map(this.complete) });
+    return this.post('ingest', '/v1/ingest?table=calls', { body: (events as BilledCall[]).map(this.complete) });
   }
 
   import(events: readonly object[], ...options: string[]): Promise<Outcome> {

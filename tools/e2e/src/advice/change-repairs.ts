@@ -1,7 +1,7 @@
 // The repairs after a change of what is billed: the zone, an amount, the rows, the folder or the types of events.
 import { strict as assert } from 'node:assert';
 import { rmSync } from 'node:fs';
-import { type BilledSite, type Call, parseLines, USAGE } from './billed-site.ts';
+import { type BilledSite, type BilledCall, parseLines, USAGE } from './billed-site.ts';
 import { call, type Repair, usageIn } from './repairs.ts';
 
 const LATE = call('late', 1, 1000);
@@ -29,7 +29,9 @@ function rezoned(zone: string, time: string, fix: 'charge' | 'credit'): Repair {
       const bounds = /billed until (\S+), .* begins at (\S+),/.exec(stderr)?.slice(1) ?? [];
       const [from, to] = bounds.sort((a, b) => Date.parse(a) - Date.parse(b));
       const where = JSON.stringify({ time: { from, to } });
-      const listed = parseLines<Call>(await site.tidemark('documents', '0.calls', '--records', `--where=${where}`));
+      const listed = parseLines<BilledCall>(
+        await site.tidemark('documents', '0.calls', '--records', `--where=${where}`),
+      );
       const rows = listed.map(({ customer, cents }) => ({ customer, count: 1, sum: { cents } }));
       if (fix === 'charge') site.billed.push(...rows);
       else site.credit(rows);

@@ -1,6 +1,6 @@
 import { untilPasses } from '../testing/deployment.ts';
 import { SECRET } from '../testing/receiver.ts';
-import { BilledSite, type Call } from './billed-site.ts';
+import { BilledSite, type BilledCall } from './billed-site.ts';
 
 interface WebhookRow {
   readonly stream: string;
@@ -10,7 +10,7 @@ interface WebhookRow {
 
 /** A deployment on the embedded stores whose table also has the webhook `crm`. It remembers what was sent. */
 export class DeliveringSite extends BilledSite {
-  readonly sent: Call[] = [];
+  readonly sent: BilledCall[] = [];
   /** The table that the senders and the webhook use. */
   table = 'calls';
 

@@ -1,26 +1,30 @@
 // The repairs after input that would be billed wrongly without a check. Each runs on every store, and on a split table.
-import { type BilledSite, type Call, type Outcome, parseLines, USAGE } from './billed-site.ts';
+import { type BilledSite, type BilledCall, type Outcome, parseLines, USAGE } from './billed-site.ts';
 import { call, EXTRA, FEBRUARY, filteredBy, flawed, JANUARY, type Repair, RESENT } from './repairs.ts';
 
 const OTHER = call('other', 2, 10_000);
 const inDays = (days: number): string => new Date(Date.now() + days * 86_400_000).toISOString();
-const onDay = (day: number, cents: number): Call => call('', 2, cents, { time: `2025-02-${day}` });
+const onDay = (day: number, cents: number): BilledCall => call('', 2, cents, { time: `2025-02-${day}` });
 
-function importRows(site: BilledSite, calls: readonly Call[], ...options: string[]): Promise<Outcome> {
+function importRows(site: BilledSite, calls: readonly BilledCall[], ...options: string[]): Promise<Outcome> {
   const rows = calls.map(({ customer, time, cents }) => `${customer},${time},${cents}\n`);
   const file = site.write('export.csv', `customer,time,cents\n${rows.join('')}`);
   return site.run('ingest', file, '--table=calls', '--id=whole-row', ...options);
 }
 
 /** The second export lacks a row of the first. Returns what its import and February's invoice print. */
-async function importOverlapping(site: BilledSite, first: readonly Call[], second: readonly Call[]): Promise<string> {
+async function importOverlapping(
+  site: BilledSite,
+  first: readonly BilledCall[],
+  second: readonly BilledCall[],
+): Promise<string> {
   expect(await importRows(site, first)).toMatchObject({ code: 0 });
   const outcomes = [await importRows(site, second), await site.bill(2)];
   expect(outcomes).toMatchObject([{ code: 1 }, { code: 1, stdout: '' }]);
   return outcomes.map(({ stderr }) => stderr).join('');
 }
 
-async function importRefused(site: BilledSite, calls: readonly Call[]): Promise<string> {
+async function importRefused(site: BilledSite, calls: readonly BilledCall[]): Promise<string> {
   const { code, stderr } = await importRows(site, calls);
   expect(code).toBe(1);
   return stderr;
@@ -96,7 +100,7 @@ const OF_FIELDS: readonly Repair[] = [
     async follow(site) {
       const { stdout } = await site.paste(await site.bill(2), 'list them with');
       await site.import(
-        parseLines<Call>(stdout).map((old) => ({ ...old, event_id: `${old.event_id}-2`, status: 'ok' })),
+        parseLines<BilledCall>(stdout).map((old) => ({ ...old, event_id: `${old.event_id}-2`, status: 'ok' })),
       );
     },
     accept: 'unfiltered.status=1',
@@ -255,7 +259,7 @@ async function deliver(site: BilledSite, body: string, headers: object = {}): Pr
 }
 
 const SEGMENT = withSender('segment', 'messageId', (messageId) => ({ messageId }));
-const batchOf = (event: Call, messageId: string): string => JSON.stringify({ batch: [{ ...event, messageId }] });
+const batchOf = (event: BilledCall, messageId: string): string => JSON.stringify({ batch: [{ ...event, messageId }] });
 const SOURCE = '/teams/north%20west';
 
 const OF_SENDERS: readonly Repair[] = [

@@ -7,7 +7,7 @@ import { THIRD_RELEASE } from '@tidemark/tools-services';
 import type { Store } from '../model/model.ts';
 import { untilPasses } from '../testing/deployment.ts';
 import { buildRelease, current } from '../testing/release.ts';
-import { BilledSite, type Call, type Outcome, parseLines, USAGE } from './billed-site.ts';
+import { BilledSite, type BilledCall, type Outcome, parseLines, USAGE } from './billed-site.ts';
 
 export interface Repair {
   readonly title: string;
@@ -22,7 +22,7 @@ export interface Repair {
   /** Runs before the services start. */
   prepare?(site: BilledSite): unknown;
   /** Events that are sent before January is billed. They count only if `usage` has them too. */
-  readonly early?: readonly Call[];
+  readonly early?: readonly BilledCall[];
   /** Bills the time until February, in place of one invoice for January. */
   begin?(site: BilledSite): Promise<Outcome>;
   damage(site: BilledSite): Promise<unknown>;
@@ -33,9 +33,9 @@ export interface Repair {
   readonly options?: readonly string[];
   readonly accept?: string;
   /** What must be billed beside the three events of every repair. */
-  readonly usage: readonly Call[];
+  readonly usage: readonly BilledCall[];
   /** What must be billed too, from another total than `usage`. */
-  readonly ofOtherTotals?: readonly Call[];
+  readonly ofOtherTotals?: readonly BilledCall[];
   /** The `latest` of February's row. */
   readonly latest?: object;
 }
@@ -48,15 +48,15 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, readonly [file: string, t
 };
 
 /** The amounts are powers of ten, so a wrong sum shows which event is missing or doubled. */
-export function call(id: string, month: number, cents: number, fields: object = {}): Call {
+export function call(id: string, month: number, cents: number, fields: object = {}): BilledCall {
   return { event_id: id, customer: 'acme', time: `2025-0${month}-10`, cents, ...fields };
 }
 
-export const JANUARY: Call = call('january', 1, 1);
-export const FEBRUARY: Call = call('february', 2, 10);
-export const MARCH: Call = call('march', 3, 100);
-export const EXTRA: Call = call('extra', 2, 1000);
-export const RESENT: Call = { ...EXTRA, event_id: 'extra-2' };
+export const JANUARY: BilledCall = call('january', 1, 1);
+export const FEBRUARY: BilledCall = call('february', 2, 10);
+export const MARCH: BilledCall = call('march', 3, 100);
+export const EXTRA: BilledCall = call('extra', 2, 1000);
+export const RESENT: BilledCall = { ...EXTRA, event_id: 'extra-2' };
 /** Other usage under the id of an earlier event, so it becomes a reject. */
 const REUSED = call('february', 2, 10_000, { customer: 'globex' });
 const MISTAKE = call('mistake', 2, 100_000, { model: 'large' });
@@ -96,7 +96,7 @@ function lacking(cause: string, field: string, values: readonly unknown[]): Repa
     },
     async follow(site) {
       const listed = await listFlawed(site);
-      const ids = parseLines<Call>(listed.stdout).map(({ event_id }) => event_id);
+      const ids = parseLines<BilledCall>(listed.stdout).map(({ event_id }) => event_id);
       await site.import(ids.map((id) => ({ ...calls.find(({ event_id }) => event_id === id), event_id: `${id}-2` })));
       expect(await site.paste(listed, 'void them with', '--yes')).toMatchObject({ code: 0 });
       expect(JSON.parse(await site.tidemark('query', 'calls', 'logins', '--wait', '--json'))).toEqual({ count: 1 });
@@ -167,7 +167,7 @@ const OF_EVENTS: readonly Repair[] = [
     damage: (site) => site.send(...BATCH.map((sound) => ({ ...sound, cents: '1000,00' }))),
     async follow(site) {
       const listed = await listFlawed(site);
-      const flawedCalls = parseLines<Call>(listed.stdout);
+      const flawedCalls = parseLines<BilledCall>(listed.stdout);
       await site.import(flawedCalls.map((old) => ({ ...old, event_id: `${old.event_id}-2`, cents: 1000 })));
       await voidByHand(site, listed, { model: 'batch' });
     },
@@ -334,7 +334,7 @@ const OF_FILTERS: readonly Repair[] = [
       expect(listed.stderr).toMatch(/tidemark documents with --records lists the events/);
       const records = await site.tidemark('documents', '0.calls', '--records', '--where={"flag":"TRUE"}');
       await site.import(
-        parseLines<Call>(records).map((old) => ({ ...old, event_id: `${old.event_id}-2`, flag: true })),
+        parseLines<BilledCall>(records).map((old) => ({ ...old, event_id: `${old.event_id}-2`, flag: true })),
       );
     },
     accept: 'mistyped.flag=1',
@@ -742,7 +742,7 @@ export const REPAIRS: readonly Repair[] = [
 ];
 
 /** Enough events of one time to reach both partitions. The first has the right number of seats. */
-function tiedCalls(): Call[] {
+function tiedCalls(): BilledCall[] {
   return Array.from({ length: 6 }, (_, seats) => call(`tied-${seats}`, 2, 1000, { time: '2025-02-20', seats }));
 }
 

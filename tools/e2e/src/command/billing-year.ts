@@ -2,7 +2,7 @@
 import { SeededRandom, until } from '@tidemark/kernel/testing';
 import { type Deployment, untilPasses } from '../testing/deployment.ts';
 
-interface Call {
+interface PricedCall {
   readonly customer: string;
   readonly user: string;
   readonly ms: number;
@@ -23,7 +23,7 @@ export class BillingYear {
   readonly #file = { revision: 0, zone: 'UTC', isSplit: false, voids: [] as object[] };
   readonly #billed: Sums = new Map();
   /** The calls that were sent, and are not voided. */
-  #calls: Call[] = [];
+  #calls: PricedCall[] = [];
   #serial = 0;
 
   /** `place` has the arguments that name the folder or bucket. */
@@ -128,7 +128,7 @@ export class BillingYear {
   }
 
   /** A third of the calls lie within hours of the month's end, where the zone decides. Some prices exceed 2^53. */
-  #randomCall(month: number): Call {
+  #randomCall(month: number): PricedCall {
     const beforeEndMs =
       this.#below(3) === 0 ? this.#below(24 * HOUR_MS) - 12 * HOUR_MS : this.#below(27 * 24 * HOUR_MS);
     const units = BigInt(10_000 + this.#below(1e9)) * this.#pick([1n, 1n, 1_000_000_007n]);

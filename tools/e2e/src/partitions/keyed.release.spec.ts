@@ -23,17 +23,17 @@ const like = expect.stringContaining;
 jest.setTimeout(300_000);
 beforeAll(() => buildServices());
 
-type Call = { event_id: string; customer: string; seconds: number };
+type KeyedCall = { event_id: string; customer: string; seconds: number };
 
 /** Customers share their ids, which count once for each. */
-const calls = (from: number, to: number): Call[] =>
+const calls = (from: number, to: number): KeyedCall[] =>
   Array.from({ length: to - from }, (_, at) => from + at).map((n) => ({
     event_id: `call-${Math.floor(n / CUSTOMERS)}`,
     customer: `c${n % CUSTOMERS}`,
     seconds: n,
   }));
 
-function secondsByCustomer(all: readonly Omit<Call, 'event_id'>[]): Record<string, number[]> {
+function secondsByCustomer(all: readonly Omit<KeyedCall, 'event_id'>[]): Record<string, number[]> {
   const groups = [...Map.groupBy(all, ({ customer }) => customer)];
   return Object.fromEntries(groups.map(([customer, group]) => [customer, group.map(({ seconds }) => seconds)]));
 }
@@ -170,7 +170,7 @@ describe('with servers', () => {
       expect(await site.send(calls(0, 90))).toMatchObject({ duplicates: 0, failed: 0 });
       await expectStates(site, 90);
       await expectEmitted(site, 90);
-      const delivered = () => (site.receiver.applied.get('crm') ?? []).map((body) => JSON.parse(body) as Call);
+      const delivered = () => (site.receiver.applied.get('crm') ?? []).map((body) => JSON.parse(body) as KeyedCall);
       await untilPasses(async () => expect(delivered()).toHaveLength(90));
       expect(secondsByCustomer(delivered())).toEqual(secondsByCustomer(calls(0, 90)));
       const latest = await site.tidemark('query', 'calls', 'last', '--by', 'customer', '--json');

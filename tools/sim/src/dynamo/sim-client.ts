@@ -37,10 +37,18 @@ export class SimClient {
     const operation = command.constructor.name.replace(/Command$/, '');
     const name = `${this.#process.name} ${operation} ${++this.#calls}`;
     return new Promise((resolve, reject) => {
-      new Call(this.#dynamo, this.#process, operation, name, inputOf(command, operation, name), options.abortSignal, {
-        resolve,
-        reject,
-      });
+      new SimCall(
+        this.#dynamo,
+        this.#process,
+        operation,
+        name,
+        inputOf(command, operation, name),
+        options.abortSignal,
+        {
+          resolve,
+          reject,
+        },
+      );
     });
   }
 }
@@ -61,7 +69,7 @@ interface Settle {
   readonly reject: (error: Error) => void;
 }
 
-class Call {
+class SimCall {
   readonly #dynamo: SimDynamo;
   readonly #process: SimProcess;
   readonly #operation: string;

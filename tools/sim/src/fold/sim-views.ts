@@ -15,7 +15,7 @@ export function poisoned(views: Views): Views {
 /** It ends before a run does, which stays calm for a while. */
 const LATE_MS = [1000, 5000] as const;
 
-type Call = (...args: never[]) => Promise<unknown>;
+type ViewsMethod = (...args: never[]) => Promise<unknown>;
 
 /**
  * A database of views as one process meets it: far away, slow, and out of order now and then. What a dead process sent
@@ -35,7 +35,7 @@ export function simViews(
       const member: unknown = Reflect.get(target, name);
       if (typeof member !== 'function') return member;
       const label = `${process.name} views.${String(name)}`;
-      const work = name === 'apply' ? partly(target, cut) : (member.bind(target) as Call);
+      const work = name === 'apply' ? partly(target, cut) : (member.bind(target) as ViewsMethod);
       return (...args: never[]) => {
         const done = () => work(...args).finally(() => touched(args[0] as unknown as string));
         return sent(done, `${label} ${++calls}`, process, scheduler, weather());
@@ -90,7 +90,7 @@ function sent(
 /**
  * Some of an apply may be done before it fails; one with a poisoned change always fails, after what stands before that.
  */
-function partly(views: Views, cut: (length: number) => number | null): Call {
+function partly(views: Views, cut: (length: number) => number | null): ViewsMethod {
   const apply = async (stream: string, epoch: number, changes: readonly ViewChange[]) => {
     const poison = changes.findIndex(({ kind }) => kind === POISON_KIND);
     const cutAt = cut(changes.length);
@@ -100,5 +100,5 @@ function partly(views: Views, cut: (length: number) => number | null): Call {
       throw new Fault('too_large', 'document "poison": no views take it', { outcome: 'partly' });
     if (cutAt !== null) throw new Fault('unavailable', 'the connection broke', { outcome: 'partly' });
   };
-  return apply as unknown as Call;
+  return apply as unknown as ViewsMethod;
 }

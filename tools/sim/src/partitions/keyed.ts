@@ -9,7 +9,7 @@ import { MemoryViews } from '@tidemark/views/testing';
 import { memberField, partitionNames } from '@tidemark/wire';
 import type { Scheduler } from '../scheduler/scheduler.ts';
 import { SimProcess } from '../scheduler/sim-process.ts';
-import { type Call, overriding, type PartitionWorld, TABLE } from './world.ts';
+import { type PartitionedCall, overriding, type PartitionWorld, TABLE } from './world.ts';
 
 const PARTITIONS = 3;
 const KEY = memberField('customer');
@@ -23,7 +23,7 @@ const RULES: FoldRules = { table: 'calls', revision: 0, indexed: [], totals: [],
 const FILES = new Map([[TABLE, RULES]]);
 const WAIT_MS = 600_000;
 
-const SERIALS: Projection<number[], Call> = {
+const SERIALS: Projection<number[], PartitionedCall> = {
   kind: 'serials',
   table: 'calls',
   key: ({ data }) => data.customer,
@@ -31,9 +31,9 @@ const SERIALS: Projection<number[], Call> = {
 };
 
 /** Posts new and repeated events. Returns the acknowledged ones, each once, in the order of their first response. */
-export async function sendKeyed(world: PartitionWorld, scheduler: Scheduler): Promise<Call[]> {
+export async function sendKeyed(world: PartitionWorld, scheduler: Scheduler): Promise<PartitionedCall[]> {
   const { choices } = scheduler;
-  const acknowledged: Call[] = [];
+  const acknowledged: PartitionedCall[] = [];
   while (world.network.isStormy) {
     if (scheduler.chance(0.2)) world.loseIds();
     const serial = acknowledged.length;
@@ -51,11 +51,11 @@ export async function sendKeyed(world: PartitionWorld, scheduler: Scheduler): Pr
 export async function* keyedViolations(
   { log }: PartitionWorld,
   scheduler: Scheduler,
-  acknowledged: readonly Call[],
+  acknowledged: readonly PartitionedCall[],
 ): AsyncGenerator<string> {
   const streams = [TABLE, ...partitionNames(TABLE, PARTITIONS)];
   const ops = await Promise.all(streams.map((stream) => readAll(log, stream, 1000)));
-  const logged = ops.map((all) => all.map(({ op }) => JSON.parse(op.value!) as Call));
+  const logged = ops.map((all) => all.map(({ op }) => JSON.parse(op.value!) as PartitionedCall));
   const [changes, views] = [new MemoryChangeLog(), new MemoryViews()];
   for (const stream of streams) changes.announce(stream, await log.head(stream));
   const [reader] = [1, 2].map((nth) => {

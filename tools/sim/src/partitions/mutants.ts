@@ -4,12 +4,12 @@ import { waitForHeads, waitForOp } from '@tidemark/fold';
 import { Router, type RouterOptions } from '@tidemark/relay';
 import { decodeEvent, decodeMarker, type Layout, partitionName } from '@tidemark/wire';
 import type { ReadMutant } from './reader.ts';
-import { type Call, overriding, type PartitionMutant, TABLE } from './world.ts';
+import { type PartitionedCall, overriding, type PartitionMutant, TABLE } from './world.ts';
 
 const TWICE = /is stored 2 times/;
 const LATE = /reached the old stream after the split/;
 
-const callIn = (body: Uint8Array): Call => JSON.parse(decodeEvent(body).data) as Call;
+const callIn = (body: Uint8Array): PartitionedCall => JSON.parse(decodeEvent(body).data) as PartitionedCall;
 const nth = (n: number, partitions: number): string => partitionName(TABLE, 1 + (n % partitions), partitions);
 
 const changed =

@@ -8,7 +8,7 @@ import { MemoryViews } from '@tidemark/views/testing';
 import { memberField } from '@tidemark/wire';
 import type { Scheduler } from '../scheduler/scheduler.ts';
 import { SimProcess } from '../scheduler/sim-process.ts';
-import { type Call, overriding, type PartitionWorld, TABLE } from './world.ts';
+import { type PartitionedCall, overriding, type PartitionWorld, TABLE } from './world.ts';
 
 export interface ReadMutant {
   readonly by: RegExp;
@@ -51,7 +51,7 @@ export async function* misreads(
   const streams = await worker.partitions.layouts.streamsOf(TABLE);
   const stored = (await Promise.all(streams.map((stream) => readAll(log, stream, 1000)))).flat();
   const calls = stored
-    .map(({ op }) => ({ ...(JSON.parse(op.value!) as Call), op }))
+    .map(({ op }) => ({ ...(JSON.parse(op.value!) as PartitionedCall), op }))
     .sort((a, b) => a.serial - b.serial);
   for (const stream of streams) changes.announce(stream, await log.head(stream));
   void worker.run(new AbortController().signal);

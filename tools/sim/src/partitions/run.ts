@@ -7,7 +7,7 @@ import { Scheduler } from '../scheduler/scheduler.ts';
 import { Trace } from '../scheduler/trace.ts';
 import { keyedViolations, sendKeyed } from './keyed.ts';
 import { misreads, type ReadMutant } from './reader.ts';
-import { type Call, NUMBERS, type PartitionMutant, PartitionWorld, TABLE } from './world.ts';
+import { type PartitionedCall, NUMBERS, type PartitionMutant, PartitionWorld, TABLE } from './world.ts';
 
 export interface PartitionCase {
   readonly name: string;
@@ -61,7 +61,7 @@ export async function runPartitions(one: PartitionCase, seed: number, options: R
 
 export const runPartitionSeeds = seedRunner(runPartitions);
 
-const nameOf = ({ event_id, serial }: Call): string => (event_id ? `id ${event_id}` : `event ${serial}`);
+const nameOf = ({ event_id, serial }: PartitionedCall): string => (event_id ? `id ${event_id}` : `event ${serial}`);
 
 /** Returns the names of the acknowledged events. */
 async function send(files: readonly number[], world: PartitionWorld, scheduler: Scheduler): Promise<Set<string>> {
@@ -88,7 +88,7 @@ async function* violationsOf({ log, consumers }: PartitionWorld, acknowledged: S
   for (const { stream } of await log.streams(null, 100)) {
     if (stream === layoutName(TABLE)) continue;
     for (const { op } of await readAll(log, stream, 1000)) {
-      const call = JSON.parse(op.value!) as Call;
+      const call = JSON.parse(op.value!) as PartitionedCall;
       copies.set(nameOf(call), (copies.get(nameOf(call)) ?? NaN) + 1);
       const key = call.event_id && idempotencyKey('0', 'calls', call.event_id);
       const homes = key ? [partitionOfKey(TABLE, key, layout.partitions)] : partitions;

@@ -14,7 +14,7 @@ export const TABLE = '0.calls';
 /** The numbers that the files of the ingests may have. */
 export const NUMBERS = [2, 3] as const;
 
-export interface Call {
+export interface PartitionedCall {
   readonly event_id?: string;
   /** Tells the events without an id apart. */
   readonly serial: number;
@@ -24,7 +24,7 @@ export interface Call {
 export interface PartitionMutant {
   readonly by: RegExp;
   /** The queue that ingest chooses. */
-  queueOf?(call: Call, partitions: number, world: PartitionWorld): string;
+  queueOf?(call: PartitionedCall, partitions: number, world: PartitionWorld): string;
   /** Ingest trusts the partition key in its file. */
   readonly forgetsPlacement?: true;
   router?(options: RouterOptions): Router;
@@ -72,7 +72,7 @@ export class PartitionWorld {
   }
 
   /** Posts to an ingest whose file has these members. Returns true if the event is acknowledged. */
-  async post(call: Call, file: Pick<TableSettings, 'partitions' | 'partitionKey'>): Promise<boolean> {
+  async post(call: PartitionedCall, file: Pick<TableSettings, 'partitions' | 'partitionKey'>): Promise<boolean> {
     const { broker, time } = this;
     const { partitions } = file;
     this.#isKeyed ||= file.partitionKey !== undefined;
