@@ -19,13 +19,10 @@ const FOLD_LAYERS = [
 
 const layerOf = (part: string): number => FOLD_LAYERS.findIndex((parts) => parts.includes(part));
 
-/** A file belongs to its folder, unless it has a layer of its own. */
-function partOf(file: string): string {
-  const inFold = file.split('/').slice(2);
-  return layerOf(inFold.join('/')) >= 0 ? inFold.join('/') : (inFold[0] ?? '');
-}
+/** A part is a whole folder, or a file outside all folders. */
+const partOf = (file: string): string => file.split('/')[2] ?? '';
 
-/** A part of libs/fold imports only from lower layers. Types count too. */
+/** A part of libs/fold imports only from lower layers, so its folders form no cycle. Types count too. */
 export function foldLayerRules(files: readonly SourceFile[]): Violation[] {
   return files.flatMap((file) => {
     if (!file.path.startsWith('libs/fold/') || !isCode(file) || isTest(file) || isTestSupport(file.path)) return [];
