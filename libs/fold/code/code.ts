@@ -66,7 +66,20 @@ export class Code {
     return !this.runs(epoch) && hasAll([...this.parts, ...this.#earlierDigests, ...unnoted], epoch);
   }
 
-  /** Returns the rivals that run the epoch, and would not run `next` in its place. */
+  /**
+   * Returns the rivals that run the epoch, and would not run `next` in its place. In both examples the worker `old` has
+   * the code of the shown epoch, and the worker `edited` has begun a build with its own.
+   *
+   * A rollback:
+   * 1. For `edited`, `keepersOf(shown, build)` is `[old]`. So the build is not shown, even when it has caught up.
+   * 2. For `old`, `keepersOf(build)` is `[edited]`. So `old` leaves the build alone.
+   * 3. `edited` stops, and `keepersOf(build)` becomes empty. So `old` drops the build, which no reader has seen.
+   *
+   * A second rollout, in which the worker `fixed` starts with a third code:
+   * 1. For `fixed`, `keepersOf(build)` is `[edited]`. So `fixed` begins no build yet.
+   * 2. `edited` stops. Its build is dropped, and `fixed` begins another. Now `keepersOf(shown, build)` is `[old]`.
+   * 3. `old` stops, and that list becomes empty. So the build of `fixed` is shown when it has caught up.
+   */
   keepersOf(epoch: Epoch, next?: Epoch): Rival[] {
     const runs = ({ parts }: Rival, which: Epoch): boolean => (parts ? hasAll(parts, which) : !this.runs(which));
     return this.rivals().filter((rival) => runs(rival, epoch) && !(mayReplace(epoch, next) && runs(rival, next!)));
