@@ -257,7 +257,7 @@ test('PAR-8: a partition needs the permission on its table, which is not guessed
   await expect(onTable(need, { tableOfPartition })).rejects.toThrow('away');
 });
 
-test("ERA-8: a table's list of emitted tables is read with the permission on the table, and never changed", async () => {
+test("ERA-8: a table's list of emitted tables takes only read from the table", async () => {
   const list = { tenant: null, stream: 'acme.calls~emitted' };
   expect(await onTable({ ...list, action: 'read' }, undefined)).toMatchObject({ tenant: 'acme', stream: 'acme.calls' });
   for (const action of ['write', 'admin'] as const)
