@@ -1,14 +1,19 @@
-// Adds the feature module of docs/extending.md to a copy of ingest, checks its types, and runs the page's test.
+// Adds the feature module of docs/extending.md to a copy of ingest, checks its types, and runs its test.
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { OwnFolder, run } from '@tidemark/tools-services';
+import { blocksOf } from '../manual/code-blocks.ts';
 import { root } from '../testing/root.ts';
 
-/** A whole file, or a change to one. Its first line names the file. */
-const LISTING = /^```(ts|diff)\n ?\/\/ (\S+)\n([^]*?)^```/gm;
-const COPIED = ['apps/ingest', 'docs/protocol/ingest.openapi.json', 'jest.config.cjs', 'tsconfig.base.json'];
+const COPIED = [
+  'apps/ingest',
+  'docs/examples/region-module',
+  'docs/protocol/ingest.openapi.json',
+  'jest.config.cjs',
+  'tsconfig.base.json',
+];
 const LINKED = ['libs', 'node_modules', 'tools'];
 
 test('the feature module of extending.md compiles, and passes its test', async () => {
@@ -17,7 +22,7 @@ test('the feature module of extending.md compiles, and passes its test', async (
     const copy = folder.path;
     for (const name of COPIED) cpSync(path.join(root, name), path.join(copy, name), { recursive: true });
     for (const name of LINKED) symlinkSync(path.join(root, name), path.join(copy, name));
-    applyListings(readFileSync(path.join(root, 'docs/extending.md'), 'utf8'), copy);
+    await addModule(copy);
 
     const project = {
       extends: './tsconfig.base.json',
@@ -38,17 +43,11 @@ test('the feature module of extending.md compiles, and passes its test', async (
   }
 });
 
-function applyListings(page: string, copy: string): void {
-  for (const [, language, name = '', listing = ''] of page.matchAll(LISTING)) {
-    const file = path.join(copy, name);
-    mkdirSync(path.dirname(file), { recursive: true });
-    writeFileSync(file, language === 'ts' ? listing : applyDiff(readFileSync(file, 'utf8'), listing));
-  }
-}
-
-function applyDiff(text: string, diff: string): string {
-  const before = diff.replace(/^\+.*\n/gm, '').replace(/^./gm, '');
-  const after = diff.replace(/^-.*\n/gm, '').replace(/^./gm, '');
-  expect(text).toContain(before);
-  return text.replace(before, () => after);
+/** Runs the page's commands that come before its test. */
+async function addModule(copy: string): Promise<void> {
+  const [block] = blocksOf('docs/extending.md', 'sh');
+  const [commands = ''] = block?.code.split('npm test') ?? [];
+  expect(commands).toContain('git apply');
+  await run('sh', ['-ec', commands], { cwd: copy });
+  expect(readFileSync(path.join(copy, 'apps/ingest/src/access.ts'), 'utf8')).toContain('/v1/region/:tenant');
 }

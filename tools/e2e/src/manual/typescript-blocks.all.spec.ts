@@ -5,9 +5,6 @@ import { Fixture } from '../testing/fixture.ts';
 import { root } from '../testing/root.ts';
 import { blocksOf, type CodeBlock, guides } from './code-blocks.ts';
 
-/** Its blocks are files of a service, which extending.release.spec.ts compiles there. */
-const CHECKED_ELSEWHERE = path.join('docs', 'extending.md');
-
 /** The names that the text around a block introduces. If a block cannot find a name, add it here. */
 const NAMES_OF_THE_TEXT = `
 type Order = import('./orders.mts').Order;
@@ -35,7 +32,7 @@ const folder = new Fixture();
 afterAll(() => folder.remove());
 
 test("the guides' TypeScript blocks compile", () => {
-  const blocks = guides().flatMap((page) => (page === CHECKED_ELSEWHERE ? [] : blocksOf(page, 'ts')));
+  const blocks = guides().flatMap((page) => blocksOf(page, 'ts'));
   expect(blocks.length).toBeGreaterThan(5);
   for (const block of blocks)
     folder.write(`${block.page.replaceAll(path.sep, '-')}-${block.line}.mts`, sourceOf(block));
