@@ -1,5 +1,4 @@
 /** A log that was copied without its triggers or indexes, and the manual's steps to repair it. */
-import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { until } from '@tidemark/kernel/testing';
 import { NINTH_RELEASE, run } from '@tidemark/tools-services';
@@ -22,11 +21,9 @@ async function expectExactInvoice(site: StandbySite, restores: number): Promise<
 }
 
 async function repairByManual(url: string, intactUrl: string): Promise<void> {
-  const manual = readFileSync(path.join(current, 'docs/operating/repair.md'), 'utf8');
-  const [, sql, command] = /## Restore triggers and indexes.*?```sql(.*?)```.*?```sh(.*?)```/s.exec(manual)!;
-  await query(url, sql!);
+  const script = path.join(current, 'docs/examples/restore-triggers.sh');
   const [{ setting: programs }] = (await query(url, `SELECT setting FROM pg_config WHERE name = 'BINDIR'`)).rows;
-  await run('/bin/sh', ['-c', command!], { env: { PATH: programs, DATABASE_URL: url, INTACT_URL: intactUrl } });
+  await run('/bin/sh', [script], { env: { PATH: programs, DATABASE_URL: url, INTACT_URL: intactUrl } });
 }
 
 standbyTest('a restore and a relay name what the log lacks, and work once it is repaired', async (...servers) => {
