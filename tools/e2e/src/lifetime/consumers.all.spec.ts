@@ -10,6 +10,7 @@ import { connectRelay } from '@tidemark/libs-client';
 import { Rig } from '@tidemark/lifetime/testing';
 import { afterTest } from '@tidemark/lifetime/testing/sqlite';
 import { someOps } from '@tidemark/op-store/testing';
+import { blocksOf } from '../manual/code-blocks.ts';
 import { newFolder, sqlitePlace } from '../testing/lifetime-places.ts';
 import { jsonOf } from '../testing/monitored-services.ts';
 import { RelayProcess } from '../testing/relay-process.ts';
@@ -28,7 +29,9 @@ test.each(Object.entries(wrongKeepings))('a relay that %s is caught', async (nam
 
 test('CON-2: the worker of the guide counts each op once, also when it is killed and gets all pages again', async () => {
   const example = readFileSync(path.join(root, 'docs/examples/worker.js'), 'utf8');
-  expect(readFileSync(path.join(root, 'docs/consumers.md'), 'utf8')).toContain(example);
+  const excerpts = blocksOf('docs/consumers.md', 'js').flatMap(({ code }) => code.split('// ...\n'));
+  expect(excerpts).toHaveLength(2);
+  for (const excerpt of excerpts) expect(example).toContain(excerpt);
   const folder = newFolder();
   const [script, file] = [path.join(folder, 'worker.mjs'), path.join(folder, 'sales.sqlite')];
   const client = pathToFileURL(path.join(root, 'libs/client/plain/index.ts'));

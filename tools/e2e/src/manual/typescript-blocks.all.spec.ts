@@ -17,7 +17,7 @@ declare const clearLists: Client['clearLists'], escapeClaim: Client['escapeClaim
 declare const Meter: Client['Meter'], app: { get<T>(type: { prototype: T }): T };
 declare const assert: typeof import('node:assert'), randomUUID: typeof import('node:crypto').randomUUID;
 declare const userId: string, customer: string, LOW_CENTS: number;
-declare function shout(text: string, customer: string): Promise<number>;
+declare const connectFold: Client['connectFold'];
 declare function readUsage(customer: string): Promise<unknown>;
 `;
 

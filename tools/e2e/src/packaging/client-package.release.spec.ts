@@ -35,7 +35,7 @@ test("the package's README links to its examples, and to no other file", () => {
 test('test-your-application.md shows the code of the metered service', () => {
   const files = ['test/metering.spec.ts', 'test/usage.ts'];
   const shown = [...read(path.join(root, 'docs/test-your-application.md')).matchAll(/```ts\n([^]*?)```/g)];
-  const sources = files.map((file) => read(path.join(examples, 'metered-service', file)));
+  const sources = files.map((file) => read(path.join(examples, 'metered-service', file)).replaceAll(/^ +/gm, ''));
   expect(sources).toEqual(shown.map(([, code = '']) => expect.stringContaining(code)));
 });
 
