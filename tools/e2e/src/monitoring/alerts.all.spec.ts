@@ -18,6 +18,11 @@ test('every alert has a severity and a runbook, and every runbook an alert', () 
   expect(found(rules, /severity: (critical|warning|info)$/gm)).toHaveLength(alerts.length);
 });
 
+test('every alert says what has happened, and has the commands that its runbook begins with', () => {
+  const rules = ruleTexts().join('').split('- alert: ').slice(1);
+  expect(rules.filter((rule) => !/^ +description: /m.test(rule) || !/^ +commands: /m.test(rule))).toEqual([]);
+});
+
 test('rules and dashboards use metrics that the services have', () => {
   const documented = new Set(found(textOf('docs/operating/metrics.md'), /^\| *`(tidemark_\w+)`/gm));
   const used = found(

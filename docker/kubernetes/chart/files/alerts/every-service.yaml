@@ -10,6 +10,10 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.job }} does not respond on {{ or $labels.pod $labels.instance }}.'
+          description: >-
+            A service does not respond to Prometheus. No acknowledged write is lost.
+          commands: |
+            metrics up | grep tidemark
           runbook_url: docs/operating/alerts.md#tidemarkdown
 
       # A pod that does not exist has no `up`.
@@ -22,6 +26,10 @@ groups:
           severity: critical
         annotations:
           summary: 'No replica of {{ $labels.tidemark_service }} is left.'
+          description: >-
+            A service that ran in the last 24 hours has no replica left. Its own alerts cannot fire.
+          commands: |
+            metrics up | grep tidemark
           runbook_url: docs/operating/alerts.md#tidemarkgone
 
       - alert: TidemarkRestarting
@@ -30,6 +38,10 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.tidemark_service }} on {{ or $labels.pod $labels.instance }} was started {{ $value }} times in 30 minutes.'
+          description: >-
+            A service started more than twice in 30 minutes.
+          commands: |
+            metrics 'process_(start_time_seconds|resident_memory_bytes)'
           runbook_url: docs/operating/alerts.md#tidemarkrestarting
 
       - alert: TidemarkCheckFailing
@@ -39,6 +51,11 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.tidemark_service }} on {{ or $labels.pod $labels.instance }} is not ready: its check "{{ $labels.check }}" fails.'
+          description: >-
+            The store in the label `check` does not respond. Requests that need it get a 503.
+          commands: |
+            metrics tidemark_check_passed
+            for service in "$RELAY" "$INGEST" "$FOLD"; do ask "$service/readyz"; done
           runbook_url: docs/operating/alerts.md#tidemarkcheckfailing
 
       # The first 500 of a route begins its series, which has no rate yet.
@@ -54,6 +71,10 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.tidemark_service }} responds with 500 on {{ $labels.route }}.'
+          description: >-
+            A service returns 500.
+          commands: |
+            metrics tidemark_http_request_seconds_count | grep 'status="500"'
           runbook_url: docs/operating/alerts.md#tidemarkerrors
 
       - alert: TidemarkUnavailable
@@ -66,6 +87,11 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.tidemark_service }} refuses {{ $value | humanizePercentage }} of its requests with 503.'
+          description: >-
+            More than 5 % of the requests get a 503. Clients retry, and data waits at its senders.
+          commands: |
+            metrics tidemark_http_request_seconds_count | grep 'status="503"'
+            metrics 'tidemark_(check_passed|http_refused_total)'
           runbook_url: docs/operating/alerts.md#tidemarkunavailable
 
       # Prometheus 3 stores the bound as 2.0.
@@ -79,6 +105,10 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $value | humanizePercentage }} of the writes to {{ $labels.tidemark_service }} take more than 2 seconds.'
+          description: >-
+            More than 5 % of the writes take over 2 seconds. Writes queue up, and will soon be refused.
+          commands: |
+            metrics 'tidemark_push_(queue_pushes|late_total)|tidemark_ingest_window_seconds_(sum|count)|nodejs_eventloop_lag_p99_seconds'
           runbook_url: docs/operating/alerts.md#tidemarkslow
 
       - alert: TidemarkAtLimit
@@ -88,6 +118,10 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.tidemark_service }} refuses requests at its limit "{{ $labels.bound }}".'
+          description: >-
+            A service returns 503 at the limit in the label `bound`.
+          commands: |
+            metrics 'tidemark_http_(refused_total|connections|requests|held_bytes)'
           runbook_url: docs/operating/alerts.md#tidemarkatlimit
 
       - alert: TidemarkServiceWarning
@@ -97,4 +131,8 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.tidemark_service }} has {{ $value }} warnings, which tidemark status shows.'
+          description: >-
+            A service is ready, but has had a warning for 5 minutes.
+          commands: |
+            tidemark status
           runbook_url: docs/operating/alerts.md#tidemarkservicewarning

@@ -18,6 +18,11 @@ groups:
           severity: warning
         annotations:
           summary: 'The export {{ $labels.cronjob }} has failed, and has not succeeded since.'
+          description: >-
+            A scheduled export has failed, so its files may lack events or values. The next successful run ends the
+            alert.
+          commands: |
+            metrics kube_job_failed | grep export
           runbook_url: docs/operating/alerts.md#tidemarkexportfailed
 
       # A running job delays the next one, but only until its deadline.
@@ -30,4 +35,9 @@ groups:
           severity: warning
         annotations:
           summary: 'The export {{ $labels.cronjob }} is due, but has not started.'
+          description: >-
+            An export has been due for 15 minutes, and no job is running. The alert ends when a job starts, or when you
+            suspend the CronJob.
+          commands: |
+            metrics kube_cronjob_next_schedule_time | grep export
           runbook_url: docs/operating/alerts.md#tidemarkexportmissing

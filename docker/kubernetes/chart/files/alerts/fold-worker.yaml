@@ -8,6 +8,11 @@ groups:
           severity: critical
         annotations:
           summary: 'Documents are {{ $value | humanizeDuration }} behind the log on {{ or $labels.pod $labels.instance }}.'
+          description: >-
+            Documents are more than 5 minutes behind the log, or a rebuild has been failing for that long.
+          commands: |
+            tidemark fold status
+            ask "$FOLD/readyz"
           runbook_url: docs/operating/alerts.md#tidemarkfoldlagging
 
       # Here and in the next rule: what a new pod counts before its first scrape is no increase.
@@ -21,6 +26,11 @@ groups:
           severity: warning
         annotations:
           summary: 'Ops of the last hour could not be folded and were parked.'
+          description: >-
+            Ops of the last hour could not be folded.
+          commands: |
+            tidemark fold streams
+            tidemark fold parked 0.events
           runbook_url: docs/operating/alerts.md#tidemarkopsparked
 
       - alert: TidemarkDocumentsRefused
@@ -30,6 +40,11 @@ groups:
           severity: critical
         annotations:
           summary: 'Reads of some documents are refused, because a projection has failed or cannot be rebuilt.'
+          description: >-
+            Reads of some documents get a 409, because a projection has failed at an event, or for a cause such as an
+            edit after a deletion. Totals go on.
+          commands: |
+            tidemark fold status
           runbook_url: docs/operating/alerts.md#tidemarkdocumentsrefused
 
       - alert: TidemarkViewIncomplete
@@ -42,6 +57,11 @@ groups:
           severity: critical
         annotations:
           summary: 'A watermark passed ops that were not folded ({{ $labels.end }}).'
+          description: >-
+            A watermark passed unfolded ops, so readers may have seen incomplete documents.
+          commands: |
+            metrics tidemark_fold_seqs_total
+            tidemark fold streams
           runbook_url: docs/operating/alerts.md#tidemarkviewincomplete
 
       - alert: TidemarkFeedBehind
@@ -50,6 +70,12 @@ groups:
           severity: critical
         annotations:
           summary: 'The fold-worker on {{ or $labels.pod $labels.instance }} reads changes that are {{ $value | humanizeDuration }} old. DynamoDB deletes them after 24 hours.'
+          description: >-
+            The fold-worker reads DynamoDB changes that are more than 12 hours old. Their expiry loses no op, but forces
+            a slow census.
+          commands: |
+            metrics 'tidemark_feed_(record_age_seconds|shard_events_total|leases)'
+            tidemark fold status
           runbook_url: docs/operating/alerts.md#tidemarkfeedbehind
 
       - alert: TidemarkTablesDiffer
@@ -62,6 +88,10 @@ groups:
           severity: warning
         annotations:
           summary: 'No fold-worker has the totals and indexes that ingest has.'
+          description: >-
+            For 10 minutes, no fold-worker has had the totals and indexes that ingest has. No event is lost.
+          commands: |
+            tidemark status
           runbook_url: docs/operating/alerts.md#tidemarktablesdiffer
 
       - alert: TidemarkFoldIdle
@@ -73,6 +103,10 @@ groups:
           severity: critical
         annotations:
           summary: 'The relay appends events, and no fold-worker folds any.'
+          description: >-
+            The relay appends events, and no fold-worker has folded an op for 15 minutes.
+          commands: |
+            tidemark status
           runbook_url: docs/operating/alerts.md#tidemarkfoldidle
 
       - alert: TidemarkOpsNotFolded
@@ -84,4 +118,8 @@ groups:
           severity: warning
         annotations:
           summary: 'Ops became no document, because they have no reducer or their stream id is too long.'
+          description: >-
+            Ops of the last hour have no reducer, or the views cannot store their stream's id.
+          commands: |
+            tidemark status
           runbook_url: docs/operating/alerts.md#tidemarkopsnotfolded
