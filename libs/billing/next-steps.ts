@@ -36,6 +36,31 @@ export const isRecoverable = ({ cause, hasNoRecords }: Warning): boolean => caus
 const VOIDED_BY_FLAW: ReadonlySet<string | undefined> = new Set(['missing', 'ungrouped', 'undated']);
 const REVIEW_ROWS = 'review the printed rows';
 
+/** The follow-ups that depend only on the cause. */
+const FOLLOW_UPS: ReadonlyMap<string | undefined, readonly string[]> = new Map([
+  [
+    'unreadable',
+    [
+      'to bill them, import them corrected and with new ids, and then void the originals as their list says',
+      'if they are empty cells of a CSV file, give every import --numbers with that column, which stores them as null; ' +
+        'to correct the stored rows, import all files once more with that option and --replace, ' +
+        'but only if the files hold all events of the table, because --replace erases it first',
+    ],
+  ],
+  [
+    'misdated',
+    ['if their time is right, only accept them; do not resend them, because another folder may have billed them'],
+  ],
+  [
+    'spellings',
+    [
+      'add the rows of both spellings up, and accept this; if --where names that number, first list both spellings, ' +
+        'as in {"customer":["42","42.0"]}, or the second has no row',
+    ],
+  ],
+  ['unfiltered', ['if you send them again, the originals stay left out, so accept them afterwards']],
+]);
+
 /** Returns all steps for a warning, in their order. It has none if no command helps. */
 export function listAdvice(warning: Warning, origin: Origin): string[] {
   const first = describeNextStep(warning, origin);
@@ -46,9 +71,7 @@ export function listAdvice(warning: Warning, origin: Origin): string[] {
 export function listFollowUps(warning: Warning, origin: Origin): string[] {
   if (VOIDED_BY_FLAW.has(warning.cause))
     return ['their list also says how to replace them all with an import and a void'];
-  if (warning.cause === 'unreadable')
-    return ['to bill them, import them corrected and with new ids, and then void the originals as their list says'];
-  if (!isRecoverable(warning)) return [];
+  if (!isRecoverable(warning)) return [...(FOLLOW_UPS.get(warning.cause) ?? [])];
   const importing = `import the printed records before you let an invoice pass without them: ${formatImportCommand(origin)}`;
   if (origin.invoices !== undefined) return [importing];
   return ['if invoices have accepted some of them, print them with --invoices and their folder', importing];

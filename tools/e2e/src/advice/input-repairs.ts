@@ -177,8 +177,7 @@ const OF_FIELDS: readonly Repair[] = [
   {
     title: 'a rare spelling of a customer',
     cause: 'spellings',
-    message: /1\.2e\+07/,
-    manual: ['invoices.md', 'first list both spellings'],
+    message: /1\.2e\+07[^]*first list both spellings/,
     // Between the two spellings lie more groups than a query reads before it jumps.
     early: Array.from({ length: 80 }, (_, nth) =>
       call(`idle-${nth}`, 2, 0, { customer: `1.${1 + 2 * (nth % 2)}x${nth}` }),

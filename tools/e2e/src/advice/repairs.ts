@@ -232,8 +232,7 @@ const OF_EVENTS: readonly Repair[] = [
   {
     title: 'two spellings of a customer',
     cause: 'spellings',
-    message: /"42" and "42.0", which are the same number/,
-    manual: ['invoices.md', 'first list both spellings'],
+    message: /"42" and "42.0", which are the same number[^]*first list both spellings/,
     damage: (site) => site.send({ ...EXTRA, customer: '42' }, { ...CORRECTED, customer: '42.0' }),
     failingOptions: ['--where={"customer":["acme","42"]}'],
     options: ['--where={"customer":["acme","42","42.0"]}'],
@@ -385,7 +384,6 @@ const OF_DEFINITIONS: readonly Repair[] = [
     title: 'a renamed field of the filter',
     cause: 'empty',
     message: /check the period, the total's where and the sender/,
-    manual: ['invoices.md', "Check the period, `--where`, the total's `where` and the sender"],
     damage: (site) => site.redefine({ totals: { usage: { ...USAGE, where: { event_id: JANUARY.event_id } } } }),
     follow: (site) => site.redefine({ totals: { usage: USAGE } }),
     usage: [],
@@ -393,8 +391,7 @@ const OF_DEFINITIONS: readonly Repair[] = [
   {
     title: 'a figure that the total has lost',
     cause: 'changed',
-    message: /the total no longer has sum.cents/,
-    manual: ['invoices.md', 'Put the figure back into the total'],
+    message: /the total no longer has sum.cents.*: put the figure back into the total/,
     damage: (site) => site.redefine({ totals: { usage: { by: USAGE.by, max: ['cents'] } } }),
     follow: (site) => site.redefine({ totals: { usage: USAGE } }),
     usage: [],
