@@ -15,7 +15,10 @@
 //   a busy shard                      5 or more reads of Streams and up to 1 write a second
 //   the leases of shards              1 read a second on each worker, for every 50 leases
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -55,6 +58,7 @@ const SMALL: Shape = { bytes: 300, customers: 10 };
 const LARGE: Shape = { bytes: 2000, customers: 10 };
 const MANY: Shape = { bytes: 300, customers: 1000 };
 const IDLE_MS = process.argv.includes('--quick') ? 10_000 : 60_000;
+const IDLE_WEBHOOKS = 100;
 const STEADY = { rate: 100, leadEvents: 400, events: process.argv.includes('--quick') ? 1000 : 3000 };
 const LATE_MS_MAX = 1500;
 const HOUR_MS = 3_600_000;
@@ -79,9 +83,9 @@ try {
   await makeTables(dynamodb.endpoint);
   mkdirSync(path.join(folder, 'tables/0/tables'), { recursive: true });
   writeFileSync(path.join(folder, 'tables/0/tables/calls.json'), JSON.stringify(TABLE));
-  const ingest = await start('ingest', 'INGEST_ADDR');
-  await start('relay', 'RELAY_ADDR');
-  const fold = await start('fold-worker', 'FOLD_ADDR');
+  const { endpoint: ingest } = await start('ingest', 'INGEST_ADDR');
+  const relay = await start('relay', 'RELAY_ADDR');
+  const { endpoint: fold } = await start('fold-worker', 'FOLD_ADDR');
   await post(ingest, 1, 10, SMALL);
   // The first census and sweep are not idle time.
   await sleep(10_000);
@@ -106,6 +110,7 @@ try {
     'a million',
   );
   reportRow('an idle hour', idle, 730, 'a month');
+  reportRow('an hour of an idle webhook, on each relay', await measureWebhook(relay, idle), 730, 'a month');
   console.log('\n| Stored for an event | Billed bytes | USD a month for a million |\n| --- | ---: | ---: |');
   for (const [name, { bytes, usd }] of Object.entries(storage))
     console.log(`| ${name} | ${Number(bytes).toFixed(0)} | ${Number(usd).toFixed(2)} |`);
@@ -119,7 +124,7 @@ try {
 }
 if (publishMode !== null) publish(publishMode, { 'dynamodb-costs': { rows }, 'dynamodb-storage': { rows: storage } });
 
-async function start(app: string, address: string): Promise<string> {
+async function start(app: string, address: string, settings: Record<string, string> = {}): Promise<Server> {
   const server = await nodeServer(path.join(build.folder, 'dist/apps', app, 'main.js'), (port) => ({
     RELAY_STORE: 'dynamodb',
     FOLD_OP_STORE: 'dynamodb',
@@ -132,9 +137,10 @@ async function start(app: string, address: string): Promise<string> {
     TIDEMARK_DATA: path.join(folder, 'data'),
     TIDEMARK_TABLES_DIR: path.join(folder, 'tables'),
     [address]: `127.0.0.1:${port}`,
+    ...settings,
   }));
   servers.push(server);
-  return server.endpoint;
+  return server;
 }
 
 /** The cost of the work divided by `count`, without what the same time costs when idle. */
@@ -172,6 +178,24 @@ async function measureSteady(ingest: string, idleHour: Cost): Promise<Cost> {
     if (publishMode === 'publish') throw new Error('Nothing was published. Run it again on an idle machine.');
   }
   return cost;
+}
+
+/** Replaces the relay by one with webhooks on streams that have no ops. Nothing scrapes its metrics. */
+async function measureWebhook(relay: Server, idleHour: Cost): Promise<Cost> {
+  await using receiver = createServer((_, response) => response.end()).listen(0, '127.0.0.1');
+  await once(receiver, 'listening');
+  const url = `http://127.0.0.1:${(receiver.address() as AddressInfo).port}`;
+  const webhook = { name: 'idle', url, secret_file: 'secret', from: 0 };
+  const webhooks = Array.from({ length: IDLE_WEBHOOKS }, (_, nth) => ({ ...webhook, stream: `quiet-${nth}` }));
+  const file = path.join(folder, 'webhooks.json');
+  writeFileSync(path.join(folder, 'secret'), `whsec_${Buffer.alloc(32, 1).toString('base64')}\n`);
+  writeFileSync(file, JSON.stringify({ webhooks }));
+  await relay.stop();
+  servers.splice(servers.indexOf(relay), 1);
+  await start('relay', 'RELAY_ADDR', { RELAY_WEBHOOKS_FILE: file });
+  // Creating and claiming the webhooks is not idle time.
+  await sleep(20_000);
+  return measure((IDLE_WEBHOOKS * IDLE_MS) / HOUR_MS, () => sleep(IDLE_MS), idleHour);
 }
 
 /** Sends each batch when the one before is folded. */
