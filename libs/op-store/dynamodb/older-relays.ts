@@ -2,6 +2,9 @@ import { type Logger, LruMap } from '@tidemark/kernel';
 import { type HoleRun, shownRange } from './holes.ts';
 import type { DynamoMetrics } from './report.ts';
 
+const PASS_FIX =
+  'if none will come, and no other program writes to the table any more, set RELAY_DYNAMODB_LEGACY_HOLES=pass';
+
 export interface OlderRelaysOptions {
   /**
    * A hole above which the counter is behind the ops, because it was lost or never written: `hold` ends pages there
@@ -46,7 +49,7 @@ export class OlderRelays {
     }
     if (this.#logged.get(stream) !== hole.from) {
       const fields = { stream, ...shownRange({ from: hole.from, to: hole.above - 1n }) };
-      log.warn(fields, 'the counter is behind the ops: reads end at missing seqs until the next append');
+      log.warn(fields, `the counter is behind the ops: reads end at missing seqs until the next append; ${PASS_FIX}`);
     }
     this.#logged.set(stream, hole.from);
     return true;

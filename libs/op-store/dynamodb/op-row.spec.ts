@@ -156,6 +156,7 @@ describe('the counter', () => {
   it('RLY-7: that is no seq is a loud fault: below 0 are the places of claims', () => {
     for (const next of [{ N: '-1' }, { N: '1.5' }, { N: '9223372036854775808' }, { S: '1' }])
       expect(() => toCounter({ ...itemKey('s', 0n), next_seq: next })).toThrow(corrupt('next_seq'));
+    expect(() => toCounter({ ...itemKey('s', 0n), next_seq: { S: 'three' } })).toThrow("the stream's newest seq");
   });
 });
 

@@ -59,6 +59,8 @@ export function toClaim(item: Item): OpIdClaim {
   return { opId: row.text('op_id'), opSeq: row.integer('op_seq') };
 }
 
+const COUNTER_FIX = "set it to the stream's newest seq, or after an erasure to `atLeast` from the relay's warning";
+
 /** Throws `corrupt` when a number cannot be read or is negative: negative seqs belong to claims. */
 export function toCounter(item: Item | undefined): Counter {
   if (item === undefined) return { next: 0n, truncatedThrough: 0n };
@@ -149,7 +151,8 @@ class Row {
   #corrupt(attribute: string, expected: string): Fault {
     const [stream, seq] = [this.#item['stream_id']?.S, this.#item['seq']?.N];
     const where = `stream ${JSON.stringify(stream ?? '?')}, seq ${seq ?? '?'}`;
-    return new Fault('corrupt', `${where}: the stored ${attribute} is not ${expected}`);
+    const fix = attribute === 'next_seq' ? `: ${COUNTER_FIX}` : '';
+    return new Fault('corrupt', `${where}: the stored ${attribute} is not ${expected}${fix}`);
   }
 }
 
