@@ -9,7 +9,7 @@ import { root } from '../testing/root.ts';
 
 const COPIED = [
   'apps/ingest',
-  'docs/examples/region-module',
+  'docs/examples/region-module.patch',
   'docs/protocol/ingest.openapi.json',
   'jest.config.cjs',
   'tsconfig.base.json',
