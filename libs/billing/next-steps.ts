@@ -42,14 +42,11 @@ const FOLLOW_UPS: ReadonlyMap<string | undefined, readonly string[]> = new Map([
     'unreadable',
     [
       'to bill them, import them corrected and with new ids, and then void the originals as their list says',
-      'if they are empty cells of a CSV file, give every import --numbers with that column, which stores them as null; ' +
+      'if they are empty cells of a CSV file, give every import --numbers with that column, ' +
+        'which stores them as null; ' +
         'to correct the stored rows, import all files once more with that option and --replace, ' +
         'but only if the files hold all events of the table, because --replace erases it first',
     ],
-  ],
-  [
-    'misdated',
-    ['if their time is right, only accept them; do not resend them, because another folder may have billed them'],
   ],
   [
     'spellings',
