@@ -50,8 +50,9 @@ export const relayStoreSettings = {
         '(Tidemark-only tables); see docs/operating/dynamodb.md#holes',
     ),
   RELAY_DYNAMODB_LONG_RUNS: onOff('off').describe(
-    '`on`: check only the end of a long run of missing ops (Tidemark-only tables); set it only until slow reads have passed ' +
-      'the run, because it relies on behaviour that AWS does not document; see docs/internals/append.md#assumptions',
+    '`on`: check only the end of a long run of missing ops (Tidemark-only tables); ' +
+      'set it only until slow reads have passed the run, because it relies on behaviour that AWS does not document; ' +
+      'see docs/internals/append.md#assumptions',
   ),
   ...dynamodbSettings,
 };
