@@ -7,7 +7,8 @@
 //   /readyz of ingest                 1 write
 //   ingest's check of a busy queue    1 write every 15 s; 4 if NATS_URL lists three servers
 //   the relay's check for a restore   a DescribeTable and about 4 reads every 10 s
-//   an idle webhook                   1 read every 10 s on each relay, and 1 for each scrape of metrics
+//   an idle webhook                   1 read every 10 s on each relay, and 1 for each scrape of metrics;
+//                                     with one relay, 2 reads every 10 s are counted
 //   a stream on which readers wait    1 read a second on each relay with NATS, or 10 without
 //   folding a page of ops             1 write for each changed document, and 1 for the watermark
 //   a turn of a stream                1 read, which looks for an erasure
@@ -110,7 +111,7 @@ try {
     'a million',
   );
   reportRow('an idle hour', idle, 730, 'a month');
-  reportRow('an hour of an idle webhook, on each relay', await measureWebhook(relay, idle), 730, 'a month');
+  reportRow('an hour of an idle webhook', await measureWebhook(relay, idle), 730, 'a month');
   console.log('\n| Stored for an event | Billed bytes | USD a month for a million |\n| --- | ---: | ---: |');
   for (const [name, { bytes, usd }] of Object.entries(storage))
     console.log(`| ${name} | ${Number(bytes).toFixed(0)} | ${Number(usd).toFixed(2)} |`);
