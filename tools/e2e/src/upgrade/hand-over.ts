@@ -3,6 +3,7 @@ import { globSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { until } from '@tidemark/kernel/testing';
+import { untilPasses } from '../testing/deployment.ts';
 import { ask } from '../testing/http.ts';
 import { eagerRetention, start } from '../testing/lifetime-drill.ts';
 import { newFolder } from '../testing/lifetime-places.ts';
@@ -33,12 +34,15 @@ export interface HandOver {
   readonly to: string;
   /** The positions of the second release name no topic, so its subscribers get a new snapshot. */
   readonly resetsSubscribers?: boolean;
+  /** Folds follow no erasure of a release before 0.14.0. */
+  readonly keepsErasedDocuments?: boolean;
 }
 
 const ERASED = 'erased';
 
 /** A log that was cut into a folder archive and has an erased stream. `env` has an eager retention. */
-export async function handOverCutLog({ from, to, resetsSubscribers }: HandOver, env: NodeJS.ProcessEnv): Promise<void> {
+export async function handOverCutLog(handOver: HandOver, env: NodeJS.ProcessEnv): Promise<void> {
+  const { from, to, resetsSubscribers, keepsErasedDocuments } = handOver;
   const archived = (pattern: string) => globSync(`**/${pattern}`, { cwd: fileURLToPath(env.TIDEMARK_ARCHIVE!) });
   const writers = await startWriters(from, env);
   await write(writers, 'a');
@@ -58,7 +62,8 @@ export async function handOverCutLog({ from, to, resetsSubscribers }: HandOver, 
 
   const next = await startAll(to, env);
   expect(await expectRounds(next, ['a', 'b'])).toEqual(written);
-  expect(await contentOf(next, ERASED)).toEqual({ ...ofErased, ops: [] });
+  if (keepsErasedDocuments) expect(await contentOf(next, ERASED)).toEqual({ ...ofErased, ops: [] });
+  else await untilPasses(async () => expect(await contentOf(next, ERASED)).toMatchObject({ ops: [], documents: [] }));
   expect(await pushCounted(next.relay, NOTES, notesOf('a'))).toEqual({ seq: 5, repeated: 5 });
   expect(await postAgain(next.ingest, 'a')).toEqual({ duplicate: true });
   expect(await pushCounted(next.relay, ERASED, notesOf('a'))).toEqual({ seq: 10, repeated: 0 });
@@ -71,7 +76,7 @@ export async function handOverCutLog({ from, to, resetsSubscribers }: HandOver, 
   await untilCut(next.relay);
   expect(archived('*.ndjson.gz')).toEqual(expect.arrayContaining(segments));
   expect(await tidemark(to, env, 'log', 'verify')).toContain('ops: 26,');
-  // The documents of the erased stream have outlived their ops, so they cannot be compared.
+  // The documents of the erased stream may have outlived their ops, so they cannot be compared.
   expect(await tidemark(to, env, 'log', 'verify', '--views', EVENTS, NOTES)).toContain('ops: 21,');
 }
 
