@@ -26,6 +26,10 @@ bothTest(
     const site = await MovingSite.begin(postgres, dynamodb);
     expect(await site.refusalOf({ RELAY_STORE: 'dynamodb' })).toContain('run `tidemark log move dynamodb`');
     expect(await site.tidemark('log', 'move', 'dynamodb', '--finish')).toMatchObject(failure('stop the services'));
+    const marker = `${site.url('relay')}/v1/streams/0.rides/consumers/unfinished-forget`;
+    await fetch(marker, { method: 'PUT', body: '{"from":"head"}' });
+    expect(await site.tidemark('log', 'move', 'dynamodb')).toMatchObject(failure('forget of 0.rides is unfinished'));
+    await fetch(marker, { method: 'DELETE' });
     await site.stop();
     await site.finish('dynamodb');
     await site.expectNothingLost();
