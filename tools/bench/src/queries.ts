@@ -85,6 +85,12 @@ const TOP_TEN: Question = { name: "a month's top ten", ...MARCH, selects: 'top t
 const EVERYONE: Question = { name: "every customer's month", ...MARCH, selects: 'everyone' };
 const ONE_MONTH: Question = { name: "one customer's month", ...MARCH, selects: 'one customer' };
 const TOP_TEN_OF_CYCLE: Question = { name: 'the top ten, 28th to 28th', ...BILLING_CYCLE, selects: 'top ten' };
+const TOP_TEN_OF_30_DAYS: Question = {
+  name: 'the top ten of the last 30 days',
+  from: '2026-02-28',
+  to: '2026-03-30',
+  selects: 'top ten',
+};
 const ONE_CYCLE: Question = { name: 'one customer, 28th to 28th', ...BILLING_CYCLE, selects: 'one customer' };
 const CHART: Question = { name: 'a chart by day, 28th to 28th', ...BILLING_CYCLE, selects: 'days' };
 const TOP_TEN_OF_YEAR: Question = {
@@ -99,7 +105,7 @@ function describeShape(name: (typeof SHAPES)[number], store: Store): Shape {
   const days = listTimes('2026-02-28T12:00:00Z', 32, 24);
   const scaled = (customers: number): number => (flags.quick ? customers / 10 : customers);
   const customers = scaled(store === 'sqlite' ? 10_000 : 3000);
-  const questions = [TOP_TEN, EVERYONE, ONE_MONTH, CHART, TOP_TEN_OF_CYCLE, ONE_CYCLE];
+  const questions = [TOP_TEN, EVERYONE, ONE_MONTH, CHART, TOP_TEN_OF_CYCLE, TOP_TEN_OF_30_DAYS, ONE_CYCLE];
   switch (name) {
     case 'daily':
       return { customers, days, eventsPerDay: 1, questions };
