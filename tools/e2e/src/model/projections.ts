@@ -185,6 +185,6 @@ export async function finishProjections(model: Model, site: Deployment): Promise
   // Doctor would warn of the flawed events that came with the posts.
   if (model.strays.splice(0).length > 0) await site.tidemark('erase', 'calls', '--yes');
   if (foldSales(model).failed === undefined) await checkHealth(model, site);
-  else assert.match((await site.run('status')).stdout, /projection history .* has failed/);
+  else assert.match((await site.run('status')).stdout, /projections? (changed, )?history.* ha(s|ve) failed/);
   if (hasAllOps(model)) await site.tidemark('log', 'verify', '--views');
 }

@@ -189,8 +189,8 @@ describe('with servers', () => {
         const response = await site.fetch('fold-worker', `${STATES}/${key}?min_op=${op}&wait=55`);
         expect([response.status, await response.text()]).toEqual([409, like("by the event's partition key")]);
       }
-      expect((await site.run('status')).stdout.match(/trail of 0\.calls\S* has failed/g)).toEqual([
-        'trail of 0.calls has failed',
+      expect((await site.run('status')).stdout.match(/projections? .* of 0\.calls\S* ha\w+ failed/g)).toEqual([
+        expect.stringMatching(/^projections (trail, length|length, trail) of 0.calls have failed$/),
       ]);
       expect(await site.tidemark('documents', '0.calls', '(failed) trail')).toContain('shared');
       const changes = await site.fetch('fold-worker', '/v1/streams/0.calls~1of4/changes/trail');
