@@ -169,10 +169,10 @@ function summary(figures: Figures): string {
     const ratio = cpuUs / read(figures.steady, `The ${store} table`, 'cpuUs');
     return [`${format(cores)} cores; p95 of ${format(ms)} ms`, `${format(ratio)} x the CPU of a plain table`];
   };
-  const topTen = (shape: string, events: string): string[] => {
-    const cell = (field: string): string => format(read(figures.queries, `a month's top ten, sqlite, ${shape}`, field));
+  const topTen = (row: string, range: string, events: string): string[] => {
+    const cell = (field: string): string => format(read(figures.queries, row, field));
     return [
-      `A month's top ten of ${cell('customers')} customers with ${events} a day each, SQLite`,
+      `Top ten of ${range}, ${cell('customers')} customers with ${events} a day each, SQLite`,
       `${cell('cpuMs')} ms of CPU`,
       `${cell('ofSql')} x the CPU of \`GROUP BY\``,
     ];
@@ -183,8 +183,8 @@ function summary(figures: Figures): string {
     ['200 single events a second of one tenant, SQLite', ...steady('SQLite')],
     ['200 single events a second of one tenant, Postgres', ...steady('Postgres')],
     quietTenants(figures),
-    topTen('daily', 'one event'),
-    topTen('busy', '100 events'),
+    topTen('the top ten of the last 30 days, sqlite, daily', 'the last 30 days', 'one event'),
+    topTen("a month's top ten, sqlite, busy", 'a month', '100 events'),
     foldedBatches(figures),
     stateReads(figures),
     dynamodbBatches(figures),
