@@ -196,7 +196,8 @@ function summary(figures: Figures): string {
     figures.queries,
     figures.projections,
     figures['state-reads'],
-    figures['dynamodb-costs'],
+    // Units are counted, so they are the same on every machine.
+    { version: figures['dynamodb-costs'].version },
   ];
   return `${table(['Load', 'Tidemark', 'In comparison'], rows)}\n\n${caption(sources)}`;
 }
@@ -251,8 +252,9 @@ function steadyUnits({ 'dynamodb-costs': costs }: Figures): string {
   return `${table(header, rows)}\n\n${caption([costs], costs.note)}`;
 }
 
-function caption(sources: readonly Measurement[], note = ''): string {
-  const list = (field: 'version' | 'machine'): string => [...new Set(sources.map((one) => one[field]))].join(' and ');
+function caption(sources: readonly Partial<Measurement>[], note = ''): string {
+  const list = (field: 'version' | 'machine'): string =>
+    [...new Set(sources.flatMap((one) => one[field] ?? []))].join(' and ');
   return wrap(`Measured with Tidemark ${list('version')} on ${list('machine')}. ${note}`);
 }
 
