@@ -1,6 +1,7 @@
 /** A site with projections is upgraded and rolled back under load, by the changelog and docs/operating/upgrading.md. */
 import { LAST_RELEASE, roleKey, startFaultProxy } from '@tidemark/tools-services';
 import { partitionNames } from '@tidemark/wire';
+import { build as bundle } from 'rolldown';
 import type { Store } from '../model/model.ts';
 import { CallsSite, calls } from '../partitions/job.ts';
 import { untilPasses, untilReady } from '../testing/deployment.ts';
@@ -10,23 +11,23 @@ import { buildRelease, current } from '../testing/release.ts';
 import { type Servers, startServers } from '../testing/servers.ts';
 import { buildServices } from '../testing/service-process.ts';
 
-/** Retention deletes the first ops of `cut`, and `keyed` has a partition key. */
+/** Retention deletes the first ops of `cut`, and `keyed` has a partition key and a sender. */
 const TABLES = ['whole', 'cut', 'keyed'];
-const KEYED = { partitions: 2, partition_key: 'customer' };
+const KEYED = { partitions: 2, partition_key: 'customer', sender: { format: 'json' } };
 const PRICE = 7;
-const PRICES = { own: `const price = ${PRICE};`, package: "import price from 'pricing';" };
 
 const streamsOf = (table: string) => (table === 'keyed' ? partitionNames('0.keyed', KEYED.partitions) : [`0.${table}`]);
 
 interface Plan {
   readonly store: Store;
-  readonly price: keyof typeof PRICES;
+  /** Whether the module has the package of its price inside, or imports it. */
+  readonly isBundled: boolean;
 }
 
 let servers: Servers;
 let released: string;
 
-jest.setTimeout(330_000);
+jest.setTimeout(600_000);
 beforeAll(async () => {
   [servers, released] = await Promise.all([startServers(), buildRelease(LAST_RELEASE), buildServices()]);
 });
@@ -34,9 +35,9 @@ afterAll(() => servers.stop());
 
 // The cases run side by side, because retention waits a minute before its first deletion.
 test.concurrent.each<Plan>([
-  { store: 'sqlite', price: 'own' },
-  { store: 'postgres', price: 'package' },
-  { store: 'dynamodb', price: 'package' },
+  { store: 'sqlite', isBundled: true },
+  { store: 'postgres', isBundled: true },
+  { store: 'dynamodb', isBundled: false },
 ])('PRJ-4, OPS-5: on $store, every state is right after each step of an upgrade and its rollback', async (plan) => {
   await using site = await CallsSite.on(plan.store, servers, released);
   const drill = new Drill(site, plan);
@@ -52,8 +53,10 @@ class Drill {
   readonly #site: CallsSite;
   readonly #plan: Plan;
   readonly #running = new Map<ServiceName, Replica>();
-  /** So many calls are acknowledged by both tables. */
+  /** So many calls are acknowledged by all tables. */
   #sent = 0;
+  /** The ids of the acknowledged events of `keyed` that have no key. 0.14.0 keeps those as rejects. */
+  readonly #keyless: string[] = [];
 
   constructor(site: CallsSite, plan: Plan) {
     this.#site = site;
@@ -64,7 +67,7 @@ class Drill {
     const site = this.#site;
     site.write('node_modules/pricing/package.json', { name: 'pricing', version: '1.0.0' });
     site.write('node_modules/pricing/index.js', `module.exports = ${PRICE};`);
-    this.#writeModule();
+    await this.#writeModule();
     const file = { ordered: true, revision: 1, totals: { usage: { by: [] } } };
     for (const table of TABLES) site.saveTable(table, table === 'keyed' ? { ...file, ...KEYED } : file);
     const rules = [{ streams: ['0.cut'], age: '1s', then: 'delete' }];
@@ -91,7 +94,9 @@ class Drill {
   async switchTo(build: string): Promise<void> {
     this.#site.build = build;
     await this.#runDoctor();
-    await this.#replace(SERVICES);
+    if (this.#plan.store === 'sqlite') return this.#replace(SERVICES);
+    await this.#replace(['fold-worker']);
+    await this.#replace(['relay', 'ingest']);
   }
 
   async expectEachEventOnce(): Promise<void> {
@@ -99,9 +104,17 @@ class Drill {
     await this.#expectStates(this.#running.get('fold-worker')!);
     const ids = (await site.tidemark('pull', '0.whole', '--json')).match(/(?<="target_id":")[^"]+/g);
     expect(ids).toEqual(calls(0, this.#sent).map(({ event_id }) => event_id));
+    const keylessIn = async (table: string): Promise<string[]> =>
+      (await site.tidemark('documents', `0.${table}`, '--wait', '--json'))
+        .split('\n')
+        .flatMap((line) => /keyless-\d+/.exec(line)?.[0] ?? []);
+    const [stored, rejected] = [await keylessIn('keyed'), await keylessIn('keyed_rejected')];
+    expect([...stored, ...rejected].sort()).toEqual(this.#keyless.toSorted());
+    expect(Math.min(stored.length, rejected.length)).toBeGreaterThan(0);
     for (const table of TABLES) {
-      const usage = await site.tidemark('query', table, 'usage', '--strict', '--json');
-      expect(JSON.parse(usage)).toEqual({ count: this.#sent });
+      const accepted = table === 'keyed' ? [`--accept=rejects=${rejected.length}`] : [];
+      const usage = await site.tidemark('query', table, 'usage', '--strict', '--json', ...accepted);
+      expect(JSON.parse(usage)).toEqual({ count: this.#sent + (table === 'keyed' ? stored.length : 0) });
       const records = (await site.tidemark('pull', `0.${table}_bill_emitted`)).match(/"nth":"c\d+"/g)!;
       expect([table, records.length, new Set(records).size]).toEqual([table, this.#sent, this.#sent]);
       for (const stream of streamsOf(table))
@@ -110,12 +123,15 @@ class Drill {
   }
 
   /** A state lists the cost of each call, so it shows one that is lost, doubled or out of order. */
-  #writeModule(): void {
-    const source = `${PRICES[this.#plan.price]}
+  async #writeModule(): Promise<void> {
+    const source = `import price from 'pricing';
       const bill = (table) => ({ kind: table + '_bill', table, emit: ({ data }) => ({ nth: data.key + data.after.length }),
-        key: ({ data }) => data.customer, fold: (costs, { data }) => [...(costs ?? []), data.seconds * price] });
+        key: ({ data }) => data.customer ?? null,
+        fold: (costs, { data }) => [...(costs ?? []), data.seconds * price] });
       export default { projections: ${JSON.stringify(TABLES)}.map(bill) };`;
-    this.#site.set({ FOLD_REDUCERS: this.#site.write('module.mjs', source) });
+    const [input, file] = [this.#site.write('module.mjs', source), this.#site.path('bundle.mjs')];
+    if (this.#plan.isBundled) await bundle({ input, platform: 'node', output: { file } });
+    this.#site.set({ FOLD_REDUCERS: this.#plan.isBundled ? file : input });
   }
 
   /** An operator needs no rights on DynamoDB for it. A proxy of its own keeps those denials from failing the suite. */
@@ -159,24 +175,29 @@ class Drill {
 
   async #send(count: number): Promise<void> {
     const body = calls(this.#sent, this.#sent + count);
-    for (const table of TABLES)
+    for (const table of ['whole', 'cut'])
       expect(await this.#site.post('ingest', `/v1/ingest?table=${table}`, { body })).toMatchObject({ failed: 0 });
+    const keyless = { event_id: `keyless-${this.#sent}`, seconds: 1 };
+    await this.#site.post('ingest', '/v1/in/0/keyed', { body: [...body, keyless] });
+    this.#keyless.push(keyless.event_id);
     this.#sent += count;
   }
 
-  async #untilStored(sent = this.#sent): Promise<void> {
+  async #untilStored(): Promise<void> {
+    const [sent, keyless] = [this.#sent, this.#keyless.length];
     for (const table of TABLES)
       await untilPasses(async () => {
-        const routes = streamsOf(table).map((stream) => `/v1/streams/${stream}/head`);
+        const [rejects, events] = table === 'keyed' ? [['0.keyed_rejected'], sent + keyless] : [[], sent];
+        const routes = [...streamsOf(table), ...rejects].map((stream) => `/v1/streams/${stream}/head`);
         const ends = await Promise.all(routes.map((route) => this.#site.get<{ head: number }>('relay', route)));
-        expect(ends.reduce((sum, { head }) => sum + head, 0)).toBeGreaterThanOrEqual(sent);
+        expect(ends.reduce((sum, { head }) => sum + head, 0)).toBeGreaterThanOrEqual(events);
       });
   }
 
   /** No read is repeated. The states must have all acknowledged calls, and may have later ones. */
   async #expectStates({ url }: Replica): Promise<void> {
     const sent = this.#sent;
-    await this.#untilStored(sent);
+    await this.#untilStored();
     for (const table of TABLES) {
       const response = await fetch(`${url}/v1/streams/0.${table}/documents/${table}_bill?min_seq=head&wait=55`);
       const body = (await response.json()) as { documents: { id: string; fields: { body: number[] } }[] };
