@@ -25,6 +25,8 @@ async function bundleClient() {
     input: path.join(import.meta.dirname, 'cluster-client.mjs'),
     // The pod has no node_modules, so packages of the registry are bundled too.
     external: [],
+    // It gets one file. The client starts no thread, whose chunk would take shared code out of that file.
+    plugins: [],
   });
   const { output } = await build.generate({ format: 'esm', codeSplitting: false });
   await build.close();
