@@ -24,7 +24,7 @@ spec:
           containers:
             - name: invoice
               # Put your registry in front, if the chart has image.registry.
-              image: tidemark-relay:0.16.0-dev
+              image: tidemark-relay:0.16.0
               command: [tidemark, invoice, jobs, usage, 's3://billing/day-17-invoices', --by=customer, --json]
               args:
                 - --month=last

@@ -27,7 +27,7 @@ spec:
       containers:
         - name: forget
           # The image of your fold-workers.
-          image: tidemark-fold-worker:0.16.0-dev
+          image: tidemark-fold-worker:0.16.0
           command: [tidemark, forget, calls, --ids=/ids/ids.csv, --by=customer, '--fields=name,email']
           args:
             # A pod's files do not last, so the receipts go into a bucket.

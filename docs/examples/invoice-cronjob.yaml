@@ -23,7 +23,7 @@ spec:
           containers:
             - name: invoice
               # Put your registry in front, if the chart has image.registry.
-              image: tidemark-relay:0.16.0-dev
+              image: tidemark-relay:0.16.0
               command: [tidemark, invoice, calls, usage, 's3://billing/invoices', --by=customer, --month=last, --json]
               args:
                 - --ingest=http://tidemark-ingest:8788

@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: relay
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 spec:
   podSelector:
     matchLabels:
@@ -52,7 +52,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: ingest
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 spec:
   podSelector:
     matchLabels:
@@ -97,7 +97,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: fold-worker
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 spec:
   podSelector:
     matchLabels:
@@ -142,7 +142,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: relay
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -160,7 +160,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: ingest
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -178,7 +178,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: fold-worker
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -196,7 +196,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: relay
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 automountServiceAccountToken: false
 ---
 apiVersion: v1
@@ -207,7 +207,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: ingest
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 automountServiceAccountToken: false
 ---
 apiVersion: v1
@@ -218,7 +218,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: fold-worker
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 automountServiceAccountToken: false
 ---
 apiVersion: v1
@@ -229,7 +229,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: relay
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 spec:
   selector:
     app.kubernetes.io/name: tidemark
@@ -249,7 +249,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: ingest
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 spec:
   selector:
     app.kubernetes.io/name: tidemark
@@ -269,7 +269,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: fold-worker
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 spec:
   selector:
     app.kubernetes.io/name: tidemark
@@ -289,7 +289,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: relay
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 spec:
   replicas: 2
   strategy:
@@ -344,7 +344,7 @@ spec:
               app.kubernetes.io/component: relay
       containers:
         - name: relay
-          image: tidemark-relay:0.16.0-dev
+          image: tidemark-relay:0.16.0
           imagePullPolicy: IfNotPresent
           env:
             - name: RELAY_ADDR
@@ -431,7 +431,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: ingest
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 spec:
   replicas: 2
   strategy:
@@ -486,7 +486,7 @@ spec:
               app.kubernetes.io/component: ingest
       containers:
         - name: ingest
-          image: tidemark-ingest:0.16.0-dev
+          image: tidemark-ingest:0.16.0
           imagePullPolicy: IfNotPresent
           env:
             - name: INGEST_ADDR
@@ -571,7 +571,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: fold-worker
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 spec:
   replicas: 2
   strategy:
@@ -627,7 +627,7 @@ spec:
               app.kubernetes.io/component: fold-worker
       containers:
         - name: fold-worker
-          image: tidemark-fold-worker:0.16.0-dev
+          image: tidemark-fold-worker:0.16.0
           imagePullPolicy: IfNotPresent
           env:
             - name: FOLD_ADDR

@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: all
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 spec:
   podSelector:
     matchLabels:
@@ -57,7 +57,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: all
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 automountServiceAccountToken: false
 ---
 apiVersion: v1
@@ -68,7 +68,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: all
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -87,7 +87,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: relay
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 spec:
   selector:
     app.kubernetes.io/name: tidemark
@@ -107,7 +107,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: ingest
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 spec:
   selector:
     app.kubernetes.io/name: tidemark
@@ -127,7 +127,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: fold-worker
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 spec:
   selector:
     app.kubernetes.io/name: tidemark
@@ -147,7 +147,7 @@ metadata:
     app.kubernetes.io/name: tidemark
     app.kubernetes.io/instance: tidemark
     app.kubernetes.io/component: all
-    app.kubernetes.io/version: 0.16.0-dev
+    app.kubernetes.io/version: 0.16.0
 spec:
   replicas: 1
   strategy:
@@ -178,7 +178,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: relay
-          image: tidemark-relay:0.16.0-dev
+          image: tidemark-relay:0.16.0
           imagePullPolicy: IfNotPresent
           env:
             - name: RELAY_ADDR
@@ -233,7 +233,7 @@ spec:
             - mountPath: /data
               name: data
         - name: ingest
-          image: tidemark-ingest:0.16.0-dev
+          image: tidemark-ingest:0.16.0
           imagePullPolicy: IfNotPresent
           env:
             - name: INGEST_ADDR
@@ -288,7 +288,7 @@ spec:
             - mountPath: /data
               name: data
         - name: fold-worker
-          image: tidemark-fold-worker:0.16.0-dev
+          image: tidemark-fold-worker:0.16.0
           imagePullPolicy: IfNotPresent
           env:
             - name: FOLD_ADDR
