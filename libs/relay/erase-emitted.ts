@@ -1,6 +1,7 @@
 /**
  * Erases what the projections of a table have emitted (PRJ-5). That follows the erasure of the table, so that no worker
- * can emit the same again. Workers emit nothing of later events until it is done, so it never takes their records.
+ * can emit the same again. Workers emit nothing of later events until it is done. If it takes the records of events
+ * that a partition has got meanwhile, they emit those again (libs/fold/emit/erased-records.ts).
  */
 import { type OpStore, readEmittedEnd, readEmittedList, readEnd, sumErasures } from '@tidemark/op-store';
 import { emittedOp, parseStreamName, streamName, withoutPartition } from '@tidemark/wire';

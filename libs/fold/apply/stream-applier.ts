@@ -21,6 +21,7 @@ import { OpApplier } from './op-applier.ts';
 import { PausedRuns } from './page-run.ts';
 import { isOutdated } from '../epochs/epoch-step.ts';
 import { type ComparedMark, compareWithLog } from '../epochs/lost-commits.ts';
+import { type LostRecordsOptions, rebuildForLostRecords } from '../epochs/lost-records.ts';
 import { dueErasures, missedErasure } from '../epochs/missed-erasure.ts';
 import { Rebuilds, type RebuildsOptions, canRebuild } from '../epochs/rebuilds.ts';
 import { ANY_DOMAIN, type Reducers } from '../reducers/reducer.ts';
@@ -130,6 +131,7 @@ export class StreamApplier {
   /** Folds a shown epoch that was folded without the reducer of undeclared domains, as by 0.1.0. */
   readonly #declaredOnly: EpochApplier;
   readonly #holes: HoleApplier;
+  readonly #lostRecords: LostRecordsOptions;
   readonly #builds: BuildApplier;
   readonly #folds: OrderedFolds;
   readonly #paused: PausedRuns;
@@ -168,6 +170,7 @@ export class StreamApplier {
       ops: new OpApplier({ ...options, reducers, saver: shownSaver }),
     });
     this.#holes = new HoleApplier(applierOptions);
+    this.#lostRecords = applierOptions;
     const saver = new MarkSaver({ ...options, folds, metrics: { conflict: () => metrics.conflict() }, onSaved() {} });
     const replay = {
       ...applierOptions,
@@ -218,6 +221,11 @@ export class StreamApplier {
     if (!through || !(await this.rebuilds.erase(stream, through))) return false;
     this.#recent.delete(stream);
     return true;
+  }
+
+  /** Returns true if an erasure has taken records of events that stay. A build then emits them again. */
+  repairErasedRecords(stream: string): Promise<boolean> {
+    return rebuildForLostRecords(this.#lostRecords, stream, 'erasure');
   }
 
   /**

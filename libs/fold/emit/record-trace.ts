@@ -8,7 +8,7 @@ import { highest } from '@tidemark/kernel';
 import type { RegisterChange, Views } from '@tidemark/views';
 import type { DropVanished } from './vanished-keys.ts';
 
-/** Each member is a seq of the emitted table. */
+/** The first three are seqs of the emitted table. */
 export interface TraceEnds {
   /** The newest record. */
   readonly newest?: bigint;
@@ -16,6 +16,8 @@ export interface TraceEnds {
   readonly timeline?: bigint;
   /** The end of the table's last erasure before the newest record. */
   readonly erasure?: bigint;
+  /** In a partition, the `sumErasures` of its table that the newest record has seen. */
+  readonly sourceErasures?: bigint;
 }
 
 export interface TracedRecord {
@@ -31,11 +33,19 @@ export interface TracedRecord {
 export type YieldNow = () => Promise<void>;
 
 const FIELD = 'records';
-const ENDS = ['newest', 'timeline', 'erasure'] as const;
+const ENDS = ['newest', 'timeline', 'erasure', 'sourceErasures'] as const;
 /** With the longest keys, so many still fit into an item of DynamoDB. */
 const ROW_RECORDS_MAX = 200;
 const PAGE_ROWS = 1000;
 const PAGE_BYTES = 1024 * 1024;
+
+/** `erasure` is the end of the emitted table's last erasure. */
+export const isNewestErased = ({ newest }: TraceEnds, erasure: bigint): boolean =>
+  newest !== undefined && newest <= erasure;
+
+/** Whether an erasure of the source has taken the records. Read `erasure` before `sourceErasures`. */
+export const hasErasedRecords = (ends: TraceEnds, erasure: bigint, sourceErasures: bigint): boolean =>
+  isNewestErased(ends, erasure) && ends.sourceErasures !== undefined && ends.sourceErasures < sourceErasures;
 
 export const traceKindOf = (startsKind: string): string => `${startsKind} trace`;
 
@@ -78,7 +88,9 @@ export class RecordTrace {
 
   /** An end only rises. */
   async add(epoch: number, ends: TraceEnds, records: readonly TracedRecord[] = []): Promise<void> {
-    const changes = ENDS.flatMap((end) => (ends[end] ? seqChange(this.#startsKind, end, FIELD, ends[end]) : []));
+    const changes = ENDS.flatMap((end) =>
+      ends[end] === undefined ? [] : seqChange(this.#startsKind, end, FIELD, ends[end]),
+    );
     for (let at = 0; at < records.length; at += ROW_RECORDS_MAX)
       changes.push(this.#rowOf(records.slice(at, at + ROW_RECORDS_MAX)));
     if (changes.length > 0) await this.#views.apply(this.#stream, epoch, changes);

@@ -1,10 +1,11 @@
-// Compares an epoch with the records in the log, after a restore or the loss of the views (PRJ-5).
+// Compares an epoch with the records in the log, after a restore, an erasure or the loss of the views (PRJ-5).
 import { highest, lowest } from '@tidemark/kernel';
 import { type Gap, type Layouts, type OpStore, findCause, readEnd, sumErasures } from '@tidemark/op-store';
 import type { StoredMark, Views } from '@tidemark/views';
-import { I64_MAX, withoutPartition } from '@tidemark/wire';
+import { I64_MAX, parsePartitionName, withoutPartition } from '@tidemark/wire';
 import { EmitStarts } from './emit-starts.ts';
 import { emittedStreamOf } from './emitted-tables.ts';
+import type { RecordLoss } from './erased-records.ts';
 import { projectedKinds } from '../projections/projections.ts';
 import type { RecordTrace, TraceEnds, TracedRecord, YieldNow } from './record-trace.ts';
 
@@ -31,7 +32,8 @@ const SKEW_MS = 60_000;
 
 /**
  * Call it after an append, and before the states are stored. Returns false if a restore has lost earlier records: the
- * trace then stays as it is, because it is the only sign of that.
+ * trace then stays as it is, because it is the only sign of that. It also returns false if the records of a partition
+ * were erased before their trace was stored, because another worker may then have missed that loss.
  */
 export async function traceRecords(
   options: StoredRecordsOptions,
@@ -45,28 +47,33 @@ export async function traceRecords(
   await options.timelines?.refresh();
   if ((await findLoss(options, stream, shown, kind)) !== null) return false;
   const newest = records.reduce((high, { seq }) => highest(high, seq), 0n);
-  await new EmitStarts(options.views, stream, kind).trace.add(shown.epoch, { newest, erasure }, records);
-  return true;
+  await new EmitStarts(options.views, stream, kind).trace.add(
+    shown.epoch,
+    { newest, ...(erasure > 0n && { erasure }) },
+    records,
+  );
+  if (parsePartitionName(stream) === null) return true;
+  return (await readEnd(options.opStore, emittedStreamOf(stream, kind))).erasedThrough <= erasure;
 }
 
 /**
- * Call it before any epoch of the stream passes a jump. If the restore has lost records of the shown epoch but not
- * their events, it notes them, and then calls `rebuild` with the first such event. Only a build that begins after that
- * note judges them again.
+ * If `find` says that records of the shown epoch are lost but not their events, this notes them, and then calls
+ * `rebuild` with the first such event. Only a build that begins after that note judges them again. Returns whether it
+ * has called `rebuild`.
  */
 export async function repairLosses(
   options: StoredRecordsOptions,
   stream: string,
   shown: StoredMark,
+  find: typeof findLoss,
   rebuild: (firstCause: bigint) => Promise<void>,
-): Promise<void> {
-  const timeline = options.timelines?.base ?? 0n;
-  const traces: RecordTrace[] = [];
+): Promise<boolean> {
+  const settled = new Map<RecordTrace, TraceEnds>();
   let firstCause = I64_MAX;
   for (const kind of projectedKinds(shown.revisions)) {
-    const loss = await findLoss(options, stream, shown, kind);
+    const loss = await find(options, stream, shown, kind);
     if (loss === null) continue;
-    const jumps = await options.timelines!.jumps(stream, 0n);
+    const jumps = (await options.timelines?.jumps(stream, 0n)) ?? [];
     const starts = new EmitStarts(options.views, stream, kind);
     for await (const page of starts.trace.readRecords(loss.after, loss.ends)) {
       // A lost event is judged when it is resent.
@@ -75,11 +82,12 @@ export async function repairLosses(
       firstCause = records.reduce((low, { cause }) => lowest(low, cause), firstCause);
       await options.yieldNow?.();
     }
-    traces.push(starts.trace);
+    settled.set(starts.trace, loss.settled);
   }
   if (firstCause < I64_MAX) await rebuild(firstCause);
   // This comes last, so that all is done again after a crash.
-  for (const trace of traces) await trace.add(shown.epoch, { timeline });
+  for (const [trace, ends] of settled) await trace.add(shown.epoch, ends);
+  return firstCause < I64_MAX;
 }
 
 /** Says after which seq of the emitted table a restore has lost records, until `repairLosses` has ended. */
@@ -88,15 +96,16 @@ export async function findLoss(
   stream: string,
   shown: StoredMark,
   kind: string,
-): Promise<{ readonly after: bigint; readonly ends: TraceEnds } | null> {
+): Promise<RecordLoss | null> {
   if (timelines?.lostAfter === undefined || shown.watermark.foldedThrough >= timelines.base) return null;
+  const settled = { timeline: timelines.base };
   const ends = await new EmitStarts(views, stream, kind).trace.readEnds(shown.epoch);
   const { newest, timeline = 0n, erasure = 0n } = ends;
   if (newest === undefined) return null;
   const target = emittedStreamOf(stream, kind);
   const after = await timelines.lostAfter(target, highest(newest, timeline));
   // An erasure since the newest record, such as one that is repeated after the restore, also covers the lost ones.
-  return after === null || (await readEnd(opStore, target)).erasedThrough > erasure ? null : { after, ends };
+  return after === null || (await readEnd(opStore, target)).erasedThrough > erasure ? null : { after, ends, settled };
 }
 
 /**

@@ -1,10 +1,8 @@
 import type { Gap, OpStore, StreamLifetime } from '@tidemark/op-store';
 import type { SeqRange, StoredMark } from '@tidemark/views';
-import type { Logger } from '@tidemark/kernel';
 import { hasProjections } from '../projections/projections.ts';
-import { type EmitTimelines, type StoredRecordsOptions, repairLosses } from '../emit/stored-records.ts';
-import type { MarkSaver } from './mark-saver.ts';
-import type { Rebuilds } from './rebuilds.ts';
+import type { EmitTimelines } from '../emit/stored-records.ts';
+import { type LostRecordsOptions, describeOutcome, rebuildForLostRecords } from './lost-records.ts';
 import type { RowSearches } from './row-searches.ts';
 
 /** Where the seqs of a log jump because it was restored. Ops that the restore lost had seqs within a jump. */
@@ -17,12 +15,9 @@ export interface FoldTimelines extends EmitTimelines {
   followedErasures?(streams: readonly string[]): Promise<readonly bigint[]>;
 }
 
-export interface RestoreOptions extends StoredRecordsOptions {
+export interface RestoreOptions extends LostRecordsOptions {
   readonly timelines?: FoldTimelines | undefined;
   readonly opStore: OpStore;
-  readonly saver: MarkSaver;
-  readonly log: Pick<Logger, 'info' | 'warn'>;
-  readonly rebuilds: Rebuilds;
   readonly searches: RowSearches;
 }
 
@@ -48,7 +43,7 @@ export async function crossJumps(
   const jumps = (await timelines.jumps(stream, foldedThrough))
     .map(([from, to]) => ({ from, to }))
     .filter((jump) => touches(missing, jump));
-  if (jumps.length > 0 && hasProjections(mark.revisions)) await rebuildForLostRecords(options, stream);
+  if (jumps.length > 0 && hasProjections(mark.revisions)) await rebuildForLostRecords(options, stream, 'restore');
   for (const jump of jumps) {
     const holes = (await timelines.holes?.(stream, jump.from - 1n)) ?? [];
     const lost = [...holes.slice(-HOLES_MAX).map(([from, to]) => ({ from, to })), jump];
@@ -66,24 +61,6 @@ export async function crossJumps(
   }
   return jumps;
 }
-
-/** A running build is replaced too, because it may have passed the events of those records. */
-async function rebuildForLostRecords(options: RestoreOptions, stream: string): Promise<void> {
-  const { views, rebuilds, saver, log } = options;
-  const shown = await views.mark(stream);
-  if (shown === null) return;
-  await repairLosses(options, stream, shown, async (firstCause) => {
-    const build = await views.build(stream);
-    if (build !== null) await rebuilds.replace(stream, build, saver);
-    const isRebuilt = await rebuilds.replace(stream, shown, saver);
-    if (!isRebuilt) await saver.noteLostRecords(stream, shown.epoch, firstCause);
-    const what = 'the view has emitted records that the restored log lacks';
-    log.warn({ stream, epoch: shown.epoch, firstCause: String(firstCause) }, what + describeOutcome(isRebuilt));
-  });
-}
-
-const describeOutcome = (isRebuilt: boolean): string =>
-  isRebuilt ? ': it is rebuilt' : ', and cannot be rebuilt: ops were removed from the log';
 
 const touches = (ranges: readonly SeqRange[], jump: SeqRange): boolean =>
   ranges.some(({ from, to }) => to >= jump.from && from <= jump.to);

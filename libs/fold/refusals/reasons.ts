@@ -70,8 +70,9 @@ const OF_VIEW = {
       ? `; to keep the states, do not resend those events, and run tidemark fold rebuild ${quoted(stream)} --accept-loss`
       : ''),
   'records-lost': (stream: string, from: bigint) =>
-    `a restore has lost records that ${json(stream)} has emitted for events from seq ${from} on, ` +
-    'and ops were deleted, so no rebuild can emit them again: restore the views too, as of before the log; ' +
+    `a restore or an erasure has lost records that ${json(stream)} has emitted for events from seq ${from} on, ` +
+    'and ops were deleted, so no rebuild can emit them again: ' +
+    'if you have restored the log, restore the views too, as of before it; ' +
     `to go on without those records, run tidemark fold rebuild ${quoted(stream)} --accept-loss`,
   'op-unreadable': (stream: string, seq: bigint) =>
     `the op of ${json(stream)} with seq ${seq} cannot be read: ` +

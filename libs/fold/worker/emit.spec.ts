@@ -413,7 +413,8 @@ describe('PRJ-5: views that are kept through a restore emit the records that the
     const rig = await EmitRig.running('a1 a2');
     rig.opLog.floors.set(STREAM, 1n);
     const { read, operator, worker } = await restore(rig, 2, 1);
-    const cause = /a restore has lost records .* from seq 2 on.* tidemark fold rebuild 0.events --accept-loss/;
+    const cause =
+      /a restore or an erasure has lost records .* from seq 2 on.* tidemark fold rebuild 0.events --accept-loss/;
     expect([await rig.send('a3'), await read('account', 'a')]).toEqual(['a1', expect.stringMatching(cause)]);
     expect(worker.status().mismatches).toEqual([expect.stringMatching(cause)]);
     await operator.acceptRebuild(STREAM);

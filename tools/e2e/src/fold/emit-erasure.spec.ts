@@ -1,12 +1,12 @@
 // The relay's erasure beside fold-workers that emit, on the memory models.
 import { EMITTED, EmitRig, KeyedRig, emitting, replacing } from '@tidemark/fold/testing';
 import { Fault } from '@tidemark/kernel';
-import { Layouts, type OpStore, readEnd } from '@tidemark/op-store';
+import { Layouts, type OpStore, headsOf, readEnd } from '@tidemark/op-store';
 import { eraseStream } from '@tidemark/relay';
 
 const STREAM = '0.events';
 
-function erase(opStore: OpStore, heads?: bigint[]) {
+function erase(opStore: OpStore, heads?: readonly bigint[]) {
   const others = { consumers: { async dropErased() {} }, announceErasure: async () => {}, log: { warn() {} } };
   return eraseStream({ opStore, layouts: new Layouts(opStore), ...others }, STREAM, {}, { heads });
 }
@@ -232,11 +232,21 @@ describe('PRJ-5: the first record of an empty table meets an erasure', () => {
   });
 });
 
-test('PRJ-5: an erasure takes what all partitions have emitted, and each of them emits again', async () => {
+async function startKeyed() {
   const rig = await KeyedRig.create();
-  const erasure = (stream: string) => readEnd(rig.opStore, stream);
-  const timelines = { base: 0n, async refresh() {}, jumps: async () => [], erasure };
-  const { operator } = rig.start('a', emitting(), 'a', { timelines });
+  const timelines = {
+    base: 0n,
+    async refresh() {},
+    jumps: async () => [],
+    erasure: (stream: string) => readEnd(rig.opStore, stream),
+    followedErasures: async (streams: readonly string[]) =>
+      (await rig.opStore.ends(streams)).map((end) => end.erasedThrough),
+  };
+  return { rig, timelines, ...rig.start('a', emitting(), 'a', { timelines }) };
+}
+
+test('PRJ-5: an erasure takes what all partitions have emitted, and each of them emits again', async () => {
+  const { rig, operator } = await startKeyed();
   await send(rig, 'a1 b2');
   // The second erasure has nothing to erase in the partition of `b`.
   for (const [erased, entries] of [
@@ -247,4 +257,132 @@ test('PRJ-5: an erasure takes what all partitions have emitted, and each of them
     await operator.erase(STREAM, 0n);
     expect((await send(rig, entries)).split(' ').sort().join(' ')).toBe(entries);
   }
+});
+
+describe('PRJ-5: senders keep running while a split table is erased', () => {
+  type Site = Awaited<ReturnType<typeof startKeyed>>;
+
+  /** What `emitting` gives for the events that the log has, by account. */
+  async function dueRecords({ opStore }: KeyedRig): Promise<string[]> {
+    const told = new Map<string, string[]>();
+    for (const stream of await new Layouts(opStore).streamsOf(STREAM)) {
+      for (const { op } of await opStore.readAhead(stream, 0n, 100)) {
+        const { account, add } = JSON.parse(op!.value!);
+        const earlier = told.get(account) ?? [];
+        told.set(account, [...earlier, (earlier.at(-1) ?? account) + add]);
+      }
+    }
+    return byAccount([...told.values()].flat());
+  }
+
+  const byAccount = (records: string[]) => records.toSorted((a, b) => a.charCodeAt(0) - b.charCodeAt(0));
+  const storedRecords = (rig: KeyedRig) => byAccount(rig.told().split(' ').filter(Boolean));
+
+  const ENDINGS = {
+    'further events': ({ rig }: Site) => rig.post('a7 b8 c9'),
+    'a sweep': async ({ worker }: Site) => worker.sweepNow(),
+    'the erasure of the views': ({ operator }: Site) => operator.erase(STREAM, 'last'),
+  };
+
+  // The partition of `c` is empty when the erasure is ordered. An `x` gives no record.
+  describe.each(['a1 b2', 'ax bx'])('after %s', (earlier) => {
+    test.each(Object.entries(ENDINGS))('each event that stays has its record after %s', async (_, end) => {
+      const kept = new Set<string>();
+      for (let stallsAt = 1, hasStalled = true; hasStalled; stallsAt++) {
+        const site = await startKeyed();
+        const { rig } = site;
+        await send(rig, earlier);
+        const stall = Stall.atCall(rig.opStore, stallsAt);
+        const erasure = erase(stall.log);
+        hasStalled = await stall.isReachedBy(erasure);
+        await rig.post('a3 b4 c5 c6');
+        await rig.run();
+        stall.release();
+        await erasure;
+        await end(site);
+        await rig.run();
+        const due = await dueRecords(rig);
+        expect({ stallsAt, told: storedRecords(rig) }).toEqual({ stallsAt, told: due });
+        expect(site.worker.status().mismatches).toEqual([]);
+        kept.add(due.join(' '));
+      }
+      // The events of `c` stayed alone, with those of one more account, and with all.
+      expect(kept.size).toBe(3);
+    });
+  });
+
+  const readHeads = async ({ opStore }: KeyedRig) => headsOf(opStore, await new Layouts(opStore).streamsOf(STREAM));
+
+  test('a worker that stalls while another repairs the loss does not pass the lost records', async () => {
+    for (let stallsAt = 1, hasStalled = true; hasStalled; stallsAt++) {
+      const { rig, timelines } = await startKeyed();
+      await send(rig, 'a1');
+      const heads = await readHeads(rig);
+      await send(rig, 'c2');
+      await erase(rig.opStore, heads);
+      await rig.stop('a');
+      const stall = Stall.atCall(rig.opStore, stallsAt);
+      const { worker } = rig.deploy(emitting(), 'a', { timelines, openEmitLog: async () => stall.log });
+      await rig.post('c3');
+      const turn = worker.tick();
+      hasStalled = await stall.isReachedBy(turn);
+      const openEmitLog = () => Promise.reject(new Fault('unavailable', 'down'));
+      rig.start('repairing', emitting(), 'a', { timelines, openEmitLog });
+      await rig.run();
+      stall.release();
+      await turn;
+      await rig.stop('repairing');
+      rig.start('last', emitting(), 'a', { timelines });
+      expect({ stallsAt, told: await send(rig, 'c4') }).toEqual({ stallsAt, told: 'c2 c23 c234' });
+    }
+  });
+
+  test('a worker that stalls after its append does not store states whose records are erased', async () => {
+    const { rig, timelines } = await startKeyed();
+    await send(rig, 'a1');
+    const heads = await readHeads(rig);
+    await rig.stop('a');
+    const appended = Promise.withResolvers<void>();
+    const resumed = Promise.withResolvers<void>();
+    const log = replacing(rig.opStore, {
+      async append(stream, ops) {
+        const outcomes = await rig.opStore.append(stream, ops);
+        appended.resolve();
+        await resumed.promise;
+        return outcomes;
+      },
+    });
+    const { worker } = rig.deploy(emitting(), 'a', { timelines, openEmitLog: async () => log });
+    await rig.post('c2 c3');
+    const turn = worker.tick();
+    await appended.promise;
+    await erase(rig.opStore, heads);
+    // This worker knows only of the first event, and finds no sign of the erased records.
+    const other = rig.deploy(emitting(), 'a', {
+      timelines,
+      pageOpsMax: 1,
+      backlogPageOpsMax: 1,
+      openEmitLog: async () =>
+        replacing(rig.opStore, {
+          async append(stream, ops) {
+            resumed.resolve();
+            await turn;
+            return rig.opStore.append(stream, ops);
+          },
+        }),
+    });
+    await other.worker.tick();
+    rig.start('last', emitting(), 'a', { timelines });
+    expect(await send(rig, 'c4')).toBe('c2 c23 c234');
+  });
+
+  test.each(['', 'a0'])('records that an operator has erased are not emitted again (after "%s")', async (erased) => {
+    const { rig, worker } = await startKeyed();
+    if (erased) await send(rig, erased);
+    await erase(rig.opStore);
+    await send(rig, 'a1 b2');
+    await rig.opStore.erase(EMITTED);
+    worker.sweepNow();
+    expect(await send(rig, 'a3')).toBe('a13');
+  });
 });
