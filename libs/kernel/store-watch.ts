@@ -10,6 +10,9 @@ const UNREACHABLE_MS = 10_000;
  * does not show that, because one stream may be throttled or broken, and a replica without work has no failures. So a
  * quiet store is pinged, and it is unreachable when neither pings nor work have had a response for ten seconds.
  *
+ * A lease may be kept in another store than its work, so its holder could go on renewing it. The holder lets it lapse
+ * instead, as a crash would.
+ *
  * A takeover helps only if another replica can do better. A single replica therefore keeps its work, as do all replicas
  * in a common outage.
  */

@@ -87,7 +87,8 @@ export function parseLayoutName(name: string): string | null {
 
 export const LAYOUT_OP_ID = 'tidemark:layout';
 /**
- * Every release stores the `extra` of a pushed op without blanks, so no client has ever been able to write this.
+ * This `extra` proves that a relay wrote the op, so code that copies a log must keep its blank. Every release stores
+ * the `extra` of a pushed op without blanks, so no client has ever been able to write this.
  * Encoding an op drops the blank: a layout that was pulled or archived is an ordinary op.
  */
 const LAYOUT_EXTRA = '{ }';

@@ -11,6 +11,7 @@
  * Fingerprints take forms that every release keeps. That of an id with a retention has the shape of an event. That of
  * an id without one costs no key: it is the lower 56 bits of an end after the year 2257, whose highest byte is 0x7e.
  * The values of an id have keys of their own so that none overwrites another. Claims are in memory alone.
+ * A stored value must keep its length, or released builds would forget its id.
  */
 import { Fault } from '@tidemark/kernel';
 import { I64_MAX } from '@tidemark/wire';

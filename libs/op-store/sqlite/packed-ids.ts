@@ -2,6 +2,9 @@
  * The ids of the ops in packs, in four tables of growing size. New ids enter the first, which has few pages. A full
  * level passes on a slice in key order, so a page of a large level is written for many ids at once. A lookup asks all
  * levels. Nothing is kept in memory, and a cut leaves the ids where they are.
+ *
+ * Each level is 32 times as large as the one before. `packed_levels` holds these sizes, as `pack_rule` holds those of a
+ * pack, so that tests can make them tiny for real services.
  */
 import { I64_MAX } from '@tidemark/wire';
 import type { Statement } from 'better-sqlite3';
