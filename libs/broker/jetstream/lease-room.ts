@@ -12,7 +12,10 @@ const ENLARGED_SHARE = 0.25;
 const WARNED_SHARE = 0.5;
 /** The rest is for leases, and for the facts that are being saved. */
 const REFUSED_SHARE = 0.9;
-/** The ops of a table are erased before its fact is saved, so that fact may use most of the rest. */
+/**
+ * The ops of a table are erased before its fact is saved, so that fact may use most of the rest. Beyond this share, an
+ * erasure fails after it has erased the ops, and must be repeated.
+ */
 const REFUSED_ERASURE_SHARE = 0.98;
 const FIX = 'raise its max_bytes with nats stream edit, and if NATS refuses that, first its limit of storage';
 
