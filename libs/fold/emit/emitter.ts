@@ -233,7 +233,9 @@ export class Emitter {
     const rows = new EmitStarts(views, stream, kind);
     if (shown.epoch >= mark.epoch || (await rows.read(shown.epoch)) === null) return;
     const logged = await readLoggedStart(opStore, stream, kind);
-    if (logged > statesThrough(shown) + 1n) await rows.write(shown.epoch, [ANY_KEY], () => logged);
+    // After a loss of records, the states go back behind a start that these views may have logged themselves.
+    const { judged = 0n } = await rows.trace.readEnds(shown.epoch);
+    if (logged > highest(statesThrough(shown), judged) + 1n) await rows.write(shown.epoch, [ANY_KEY], () => logged);
   }
 
   /** `starts` is null if the epoch of `mark` is retired. */

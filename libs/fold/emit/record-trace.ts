@@ -18,6 +18,8 @@ export interface TraceEnds {
   readonly erasure?: bigint;
   /** In a partition, the `sumErasures` of its table that the newest record has seen. */
   readonly sourceErasures?: bigint;
+  /** The seq through which an epoch had judged the events when its records were lost. */
+  readonly judged?: bigint;
 }
 
 export interface TracedRecord {
@@ -33,7 +35,7 @@ export interface TracedRecord {
 export type YieldNow = () => Promise<void>;
 
 const FIELD = 'records';
-const ENDS = ['newest', 'timeline', 'erasure', 'sourceErasures'] as const;
+const ENDS = ['newest', 'timeline', 'erasure', 'sourceErasures', 'judged'] as const;
 /** With the longest keys, so many still fit into an item of DynamoDB. */
 const ROW_RECORDS_MAX = 200;
 const PAGE_ROWS = 1000;

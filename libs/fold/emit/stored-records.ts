@@ -3,7 +3,7 @@ import { highest, lowest } from '@tidemark/kernel';
 import { type Gap, type Layouts, type OpStore, findCause, readEnd, sumErasures } from '@tidemark/op-store';
 import type { StoredMark, Views } from '@tidemark/views';
 import { I64_MAX, parsePartitionName, withoutPartition } from '@tidemark/wire';
-import { EmitStarts } from './emit-starts.ts';
+import { EmitStarts, statesThrough } from './emit-starts.ts';
 import { emittedStreamOf } from './emitted-tables.ts';
 import type { RecordLoss } from './erased-records.ts';
 import { projectedKinds } from '../projections/projections.ts';
@@ -82,6 +82,7 @@ export async function repairLosses(
       firstCause = records.reduce((low, { cause }) => lowest(low, cause), firstCause);
       await options.yieldNow?.();
     }
+    await starts.trace.add(shown.epoch, { judged: statesThrough(shown) });
     settled.set(starts.trace, loss.settled);
   }
   if (firstCause < I64_MAX) await rebuild(firstCause);

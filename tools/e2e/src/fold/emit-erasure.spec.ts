@@ -376,6 +376,26 @@ describe('PRJ-5: senders keep running while a split table is erased', () => {
     expect(await send(rig, 'c4')).toBe('c2 c23 c234');
   });
 
+  test('rebuilds before the loss and during its repair do not skip the lost records', async () => {
+    const { rig, timelines, operator } = await startKeyed();
+    await send(rig, 'a1');
+    const heads = await readHeads(rig);
+    await send(rig, 'c2');
+    // The log then has a start after that event.
+    await operator.rebuild(STREAM);
+    await rig.run();
+    await erase(rig.opStore, heads);
+    await rig.stop('a');
+    const openEmitLog = () => Promise.reject(new Fault('unavailable', 'down'));
+    const repairing = rig.start('repairing', emitting(), 'a', { timelines, openEmitLog });
+    await rig.run();
+    await repairing.operator.rebuild(STREAM);
+    await rig.run();
+    await rig.stop('repairing');
+    rig.start('last', emitting(), 'a', { timelines });
+    expect(await send(rig, 'c3')).toBe('c2 c23');
+  });
+
   test.each(['', 'a0'])('records that an operator has erased are not emitted again (after "%s")', async (erased) => {
     const { rig, worker } = await startKeyed();
     if (erased) await send(rig, erased);
