@@ -8,7 +8,7 @@ import { highest } from '@tidemark/kernel';
 import type { RegisterChange, Views } from '@tidemark/views';
 import type { DropVanished } from './vanished-keys.ts';
 
-/** The first three are seqs of the emitted table. */
+/** `newest`, `timeline` and `erasure` are seqs of the emitted table. */
 export interface TraceEnds {
   /** The newest record. */
   readonly newest?: bigint;

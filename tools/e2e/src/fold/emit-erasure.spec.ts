@@ -396,6 +396,28 @@ describe('PRJ-5: senders keep running while a split table is erased', () => {
     expect(await send(rig, 'c3')).toBe('c2 c23');
   });
 
+  // The partition of `a` is erased first.
+  test.each([
+    ['repeats it', STREAM, 'a7 b8'],
+    ['erases the records', EMITTED, 'a3 a37 b2 b24 b248'],
+  ])('after an erasure has stopped between partitions, the operator %s as advised', async (_, advised, told) => {
+    const { rig, worker } = await startKeyed();
+    await send(rig, 'a1 b2');
+    let erased = 0n;
+    const interrupted = replacing(rig.opStore, {
+      async erase(stream, head) {
+        if (erased > 0n) throw new Fault('unavailable', 'down');
+        return (erased = await rig.opStore.erase(stream, head));
+      },
+    });
+    await expect(erase(interrupted)).rejects.toMatchObject({ outcome: 'partly' });
+    await send(rig, 'a3 b4');
+    expect(worker.status().mismatches).toEqual([expect.stringMatching(`run tidemark erase ${advised}[ ,]`)]);
+    await (advised === STREAM ? erase(rig.opStore) : rig.opStore.erase(EMITTED));
+    await send(rig, 'a7 b8');
+    expect(storedRecords(rig).join(' ')).toBe(told);
+  });
+
   test.each(['', 'a0'])('records that an operator has erased are not emitted again (after "%s")', async (erased) => {
     const { rig, worker } = await startKeyed();
     if (erased) await send(rig, erased);
