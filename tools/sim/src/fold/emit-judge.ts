@@ -156,7 +156,12 @@ export class EmitJudge {
     const { seq, version, customer } = record;
     const first = source.firsts.get(version);
     if (first === undefined) return `has a record of version ${version}, whose states were never shown`;
-    if (seq < first) return `has a record of version ${version}, although its states had been shown before`;
+    // A key that had failed has not judged its later events, so they emit once a void has repaired it.
+    const hadFailed =
+      source.histories.has(false) &&
+      tripsOf(ridesAbove(source, erasedThrough, false), version)(customer, seq) === undefined;
+    if (seq < first && !hadFailed)
+      return `has a record of version ${version}, although its states had been shown before`;
     const stateIn = (isVoided: boolean) =>
       recordsOf(ridesAbove(source, erasedThrough, isVoided), version).get(seq)?.state;
     const wanted = [...source.histories].map(stateIn);

@@ -16,7 +16,7 @@ const SEEDS: Readonly<Record<string, readonly number[]>> = {
   'fold-emits': [1, 3],
   'fold-emits-edited': [4, 26, 27],
   'fold-emits-voided': [2, 3, 10],
-  'fold-emits-erased': [1, 83],
+  'fold-emits-erased': [1, 83, 229],
 };
 
 const caseOf = (name: string) => FOLD_CASES.find((one) => one.name === name) as FoldCase;
