@@ -40,7 +40,8 @@ export async function findErasedRecords(
   if (!isNewestErased(ends, erasure)) return null;
   const sources = await opStore.ends(await layouts.streamsOf(partition.table));
   const sourceErasures = sumErasures(sources);
-  const ownErasure = sources.find((end) => end.stream === stream)?.erasedThrough ?? 0n;
-  if (ownErasure > (shown.notes?.erasedThrough ?? 0n) || !hasErasedRecords(ends, erasure, sourceErasures)) return null;
+  const erasedThrough = sources.find((end) => end.stream === stream)?.erasedThrough ?? 0n;
+  const areEventsErased = erasedThrough > (shown.notes?.erasedThrough ?? 0n);
+  if (areEventsErased || !hasErasedRecords(ends, erasure, sourceErasures)) return null;
   return { after: 0n, ends, settled: { sourceErasures } };
 }
