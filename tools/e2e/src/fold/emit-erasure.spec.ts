@@ -1,5 +1,5 @@
 // The relay's erasure beside fold-workers that emit, on the memory models.
-import { EMITTED, EmitRig, KeyedRig, emitting, replacing } from '@tidemark/fold/testing';
+import { EMITTED, EmitRig, KeyedRig, emitting, replacing, voidOf } from '@tidemark/fold/testing';
 import { Fault } from '@tidemark/kernel';
 import { Layouts, type OpStore, headsOf, readEnd } from '@tidemark/op-store';
 import { eraseStream } from '@tidemark/relay';
@@ -394,6 +394,47 @@ describe('PRJ-5: senders keep running while a split table is erased', () => {
     await rig.stop('repairing');
     rig.start('last', emitting(), 'a', { timelines });
     expect(await send(rig, 'c3')).toBe('c2 c23');
+  });
+
+  // A void whose events have no stored record is not told, just as if it had come before them.
+  test.each([
+    ['before the erasure', 'c6 c67'],
+    ['before the loss is noticed', 'c6 c67'],
+    ['before the log takes records again', 'c6 c67'],
+    ['after the repair', 'c5 c56 c:56>6 c67'],
+  ])('the records add up to the states if a void comes %s', async (moment, told) => {
+    const { rig, timelines } = await startKeyed();
+    const module = emitting('', {
+      emit: ({ id, data: { key, before, after } }) => ({
+        told: id.startsWith('tidemark:void:') ? `${key}:${before}>${after}` : key + after,
+      }),
+    });
+    async function voidIfChosen(now: string): Promise<void> {
+      if (now === moment) rig.setFile(STREAM, { revision: 2, void: [voidOf('5')] });
+      await rig.run();
+    }
+    let isLogUp = true;
+    const log = replacing(rig.opStore, {
+      appendIf: (...args) =>
+        isLogUp ? rig.opStore.appendIf(...args) : Promise.reject(new Fault('unavailable', 'down')),
+    });
+    await rig.stopAll();
+    const { worker } = rig.start('b', module, 'b', { timelines, openEmitLog: async () => log });
+    await send(rig, 'a1');
+    const heads = await readHeads(rig);
+    await send(rig, 'c5 c6');
+    await voidIfChosen('before the erasure');
+    await erase(rig.opStore, heads);
+    await voidIfChosen('before the loss is noticed');
+    isLogUp = false;
+    worker.sweepNow();
+    await rig.run();
+    await voidIfChosen('before the log takes records again');
+    expect(rig.told()).toBe('');
+    isLogUp = true;
+    await rig.run();
+    await voidIfChosen('after the repair');
+    expect([await send(rig, 'c7'), worker.status().mismatches]).toEqual([told, []]);
   });
 
   // The partition of `a` is erased first.
