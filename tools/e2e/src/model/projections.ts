@@ -27,7 +27,7 @@ const emittedOf = (model: Model): Emitted => emitted.get(model) ?? emitted.set(m
 /** A sale with a multiple of this amount deletes its customer's state. */
 const CLOSING = 7;
 
-const sourceOf = ({ version, failsAt }: Module): string => `export default { projections: [
+const salesProjectionsOf = ({ version, failsAt }: Module): string => `
   { kind: "history", table: "sales", key: ({ data }) => data.customer,
     fold(state, { data }) {
       if (data.amount === ${failsAt}) throw new Error("refused");
@@ -35,15 +35,26 @@ const sourceOf = ({ version, failsAt }: Module): string => `export default { pro
     },
     emit: ${emitOf(version)} },
   { kind: "changed", from: "history", key: ({ data }) => (data.after?.length ?? 0) % 2,
-    fold: (state, { data }) => [...(state ?? []), data.key] },
+    fold: (state, { data }) => [...(state ?? []), data.key] },`;
+
+/** The refusal of a split table advises to use another table, so the projections of the sales are then given up. */
+const sourceOf = (model: Model): string => `export default { projections: [${
+  model.isSplit ? '' : salesProjectionsOf(moduleOf(model))
+}
   { kind: "memo", domain: "notes", key: () => "all",
     fold: (state, { data }) => [...(state ?? []), data.amount] },
 ] };`;
 
 export function writeModule(model: Model, site: Deployment): void {
-  site.set({ FOLD_REDUCERS: site.write('module.mjs', sourceOf(moduleOf(model))) });
+  site.set({ FOLD_REDUCERS: site.write('module.mjs', sourceOf(model)) });
   site.ownEnv['fold-worker'] = { AWS_ACCESS_KEY_ID: roleKey(['FoldWorker', 'FoldWorkerEmit']) };
   emittedOf(model).deploy(moduleOf(model).version);
+}
+
+async function deployModule(model: Model, site: Deployment): Promise<void> {
+  await site.stop(['fold-worker']);
+  writeModule(model, site);
+  await site.start(['fold-worker']);
 }
 
 /** Without this, new states cannot be computed. */
@@ -52,7 +63,16 @@ const hasAllOps = (model: Model): boolean => STREAMS.every((name) => !has(model,
 export const PROJECTION_ACTIONS: Readonly<Record<string, Action>> = {
   ...ACTIONS,
   // A split ends the projections of the sales for good, so it is rarer here.
-  split: { ...ACTIONS.split!, weight: 1 },
+  split: {
+    isPossible: (model) => !model.isSplit && hasAllOps(model),
+    async run(model, site, pick) {
+      await ACTIONS.split!.run(model, site, pick);
+      await check(model, site);
+      await assert.rejects(readStates(site, '0.sales', 'history'), /: 409 .*(order|ordered)/, 'a split table');
+      // Until then they pause at the events that were under way, and retention keeps those.
+      await deployModule(model, site);
+    },
+  },
   upgrade: { ...ACTIONS.upgrade!, weight: 8 },
   'back up': {
     ...ACTIONS['back up']!,
@@ -76,9 +96,7 @@ export const PROJECTION_ACTIONS: Readonly<Record<string, Action>> = {
       const amounts = entriesOf(model, '0.sales').map(({ amount }) => amount);
       const failsAt = pick([null, model.serial + 2, pick([model.serial + 1, ...amounts])]);
       modules.set(model, nextModule(model, failsAt));
-      await site.stop(['fold-worker']);
-      writeModule(model, site);
-      await site.start(['fold-worker']);
+      await deployModule(model, site);
     },
   },
 };
@@ -121,8 +139,7 @@ export async function checkProjections(model: Model, site: Deployment): Promise<
   const notes = entriesOf(model, 'notes').map(({ amount }) => amount);
   await untilPasses(() => assertCurrent(site, 'notes', 'memo'));
   await checkKind(site, 'notes', 'memo', notes.length > 0 ? { all: notes } : {});
-  if (model.isSplit)
-    return assert.rejects(readStates(site, '0.sales', 'history'), /: 409 .*(order|ordered)/, 'a split table');
+  if (model.isSplit) return untilPasses(() => checkKind(site, '0.sales', 'history', {}));
   if (!isDeepStrictEqual(shownOf(model).voids, fileOf(model).voids))
     return untilPasses(() => assert.rejects(readStates(site, '0.sales', 'history'), /: 409 .*void.* ops were deleted/));
   await untilPasses(() => assertCurrent(site, '0.sales', 'history'));
@@ -181,10 +198,9 @@ async function readStates(site: Deployment, stream: string, kind: string, query 
 
 export async function finishProjections(model: Model, site: Deployment): Promise<void> {
   await checkProjections(model, site);
-  if (model.isSplit) return;
   // Doctor would warn of the flawed events that came with the posts.
   if (model.strays.splice(0).length > 0) await site.tidemark('erase', 'calls', '--yes');
-  if (foldSales(model).failed === undefined) await checkHealth(model, site);
+  if (model.isSplit || foldSales(model).failed === undefined) await checkHealth(model, site);
   else assert.match((await site.run('status')).stdout, /projections? (changed, )?history.* ha(s|ve) failed/);
   if (hasAllOps(model)) await site.tidemark('log', 'verify', '--views');
 }
