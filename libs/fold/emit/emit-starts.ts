@@ -90,7 +90,7 @@ export class EmitStarts {
   }
 
   /** Makes later builds judge the events again, from the earliest cause of these lost records on. */
-  async noteLost(epoch: number, records: readonly TracedRecord[]): Promise<void> {
+  async noteLost(epoch: number, records: readonly Omit<TracedRecord, 'seq'>[]): Promise<void> {
     const changes = [...Map.groupBy(records, ({ key }) => key)].map(([key, ofKey]) => {
       const first = ofKey.reduce((low, { cause }) => lowest(low, cause), I64_MAX);
       return seqChange(startsKindOf(this.#kind), key, LOST, first, I64_MAX - first);

@@ -21,6 +21,8 @@ export interface ErasedRecordsOptions {
 export interface RecordLoss {
   /** The records above this seq of the emitted table are lost. */
   readonly after: bigint;
+  /** All events from this seq on are judged again. Without it, those from the cause of the first lost record on are. */
+  readonly from?: bigint;
   readonly ends: TraceEnds;
   /** What the trace gets when the loss is dealt with. */
   readonly settled: TraceEnds;
@@ -43,5 +45,6 @@ export async function findErasedRecords(
   const erasedThrough = sources.find((end) => end.stream === stream)?.erasedThrough ?? 0n;
   const areEventsErased = erasedThrough > (shown.notes?.erasedThrough ?? 0n);
   if (areEventsErased || !hasErasedRecords(ends, erasure, sourceErasures)) return null;
-  return { after: 0n, ends, settled: { sourceErasures } };
+  // The repair tells no void, and a void can give a record to an event that had none.
+  return { after: 0n, from: erasedThrough + 1n, ends, settled: { sourceErasures } };
 }

@@ -6,6 +6,7 @@ import { I64_MAX, parsePartitionName, withoutPartition } from '@tidemark/wire';
 import { EmitStarts, statesThrough } from './emit-starts.ts';
 import { emittedStreamOf } from './emitted-tables.ts';
 import type { RecordLoss } from './erased-records.ts';
+import { ANY_KEY } from '../projections/failures.ts';
 import { projectedKinds } from '../projections/projections.ts';
 import type { RecordTrace, TraceEnds, TracedRecord, YieldNow } from './record-trace.ts';
 
@@ -78,7 +79,8 @@ export async function repairLosses(
     for await (const page of starts.trace.readRecords(loss.after, loss.ends)) {
       // A lost event is judged when it is resent.
       const records = page.filter(({ cause }) => !jumps.some(([from, to]) => from <= cause && cause <= to));
-      await starts.noteLost(shown.epoch, records);
+      const isWidened = loss.from !== undefined && records.length > 0;
+      await starts.noteLost(shown.epoch, isWidened ? [{ key: ANY_KEY, cause: loss.from }] : records);
       firstCause = records.reduce((low, { cause }) => lowest(low, cause), firstCause);
       await options.yieldNow?.();
     }

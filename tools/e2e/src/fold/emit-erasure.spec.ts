@@ -437,6 +437,28 @@ describe('PRJ-5: senders keep running while a split table is erased', () => {
     expect([await send(rig, 'c7'), worker.status().mismatches]).toEqual([told, []]);
   });
 
+  test.each([
+    ['a void', 'c0 c5 c6', [], ['0']],
+    ['the undoing of a void', 'c5 c6', ['5'], []],
+  ])('after %s during the repair, events before the first lost record emit too', async (_, entries, before, after) => {
+    const { rig, timelines } = await startKeyed();
+    const module = emitting('', {
+      emit: ({ data }) => (['0', '05'].includes(data.after!) ? null : { told: data.key + data.after }),
+    });
+    await rig.stopAll();
+    rig.setFile(STREAM, { revision: 2, void: before.map(voidOf) });
+    rig.start('first', module, 'b', { timelines });
+    await send(rig, 'a1');
+    const heads = await readHeads(rig);
+    await send(rig, entries);
+    await rig.stopAll();
+    await erase(rig.opStore, heads);
+    rig.setFile(STREAM, { revision: 3, void: after.map(voidOf) });
+    rig.start('last', module, 'b', { timelines });
+    await rig.run();
+    expect(rig.told()).toBe('c5 c56');
+  });
+
   // The partition of `a` is erased first.
   test.each([
     ['repeats it', STREAM, 'a7 b8'],
