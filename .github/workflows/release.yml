@@ -43,7 +43,7 @@ jobs:
       matrix:
         step: ${{ fromJSON(needs.plan.outputs.steps).debian }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 250
     container:
       image: node:26.15.1-bookworm
       # Tests attach strace to servers, and mount small disks to fill them.

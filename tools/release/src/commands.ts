@@ -29,7 +29,7 @@ const CLUSTER_HELP = `  --load-image COMMAND  gives the cluster that KUBECONFIG 
 
 const RELEASE_HELP = `npm run release [-- VERSION options]     runs the release list on HEAD, and builds the packages
 
-Run it on a commit whose gate has passed. It takes about two hours, and commits and publishes nothing. If VERSION is
+Run it on a commit whose gate has passed. It takes about four hours, and commits and publishes nothing. If VERSION is
 new, it only writes that version into the files: commit them, and run it again.
 
   --list                prints the names of the steps

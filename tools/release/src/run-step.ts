@@ -24,8 +24,8 @@ export interface Outcome {
   readonly seconds: number;
 }
 
-/** This only ends a hang. */
-const STEP_MS_MAX = 2 * 3_600_000;
+/** This only ends a hang. The variations can take over two hours on two cores. */
+const STEP_MS_MAX = 4 * 3_600_000;
 /** How long the output is read after a step's exit. A process that it left behind may keep the pipes open. */
 const OUTPUT_MS_MAX = 1000;
 /** Jest's number of skipped tests cannot serve, because it includes those that `-t` leaves to other steps. */
