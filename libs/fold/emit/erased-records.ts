@@ -22,7 +22,7 @@ export interface RecordLoss {
   /** The records above this seq of the emitted table are lost. */
   readonly after: bigint;
   /** All events from this seq on are judged again. Without it, those from the cause of the first lost record on are. */
-  readonly from?: bigint;
+  readonly judgeFrom?: bigint;
   readonly ends: TraceEnds;
   /** What the trace gets when the loss is dealt with. */
   readonly settled: TraceEnds;
@@ -46,5 +46,5 @@ export async function findErasedRecords(
   const areEventsErased = erasedThrough > (shown.notes?.erasedThrough ?? 0n);
   if (areEventsErased || !hasErasedRecords(ends, erasure, sourceErasures)) return null;
   // The repair tells no void, and a void can give a record to an event that had none.
-  return { after: 0n, from: erasedThrough + 1n, ends, settled: { sourceErasures } };
+  return { after: 0n, judgeFrom: erasedThrough + 1n, ends, settled: { sourceErasures } };
 }

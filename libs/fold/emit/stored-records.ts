@@ -79,8 +79,8 @@ export async function repairLosses(
     for await (const page of starts.trace.readRecords(loss.after, loss.ends)) {
       // A lost event is judged when it is resent.
       const records = page.filter(({ cause }) => !jumps.some(([from, to]) => from <= cause && cause <= to));
-      const isWidened = loss.from !== undefined && records.length > 0;
-      await starts.noteLost(shown.epoch, isWidened ? [{ key: ANY_KEY, cause: loss.from }] : records);
+      const isWidened = loss.judgeFrom !== undefined && records.length > 0;
+      await starts.noteLost(shown.epoch, isWidened ? [{ key: ANY_KEY, cause: loss.judgeFrom }] : records);
       firstCause = records.reduce((low, { cause }) => lowest(low, cause), firstCause);
       await options.yieldNow?.();
     }
