@@ -19,8 +19,8 @@ export interface Stores {
 }
 
 export interface Link {
-  cut(): void;
-  heal(): void;
+  cut(): unknown;
+  heal(): unknown;
 }
 
 /** A replica with its own links to the stores. */

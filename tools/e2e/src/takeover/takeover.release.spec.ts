@@ -2,13 +2,23 @@ import { Semaphore } from '@tidemark/kernel';
 import { SERVICES } from '../testing/fixture.ts';
 import { buildServices } from '../testing/service-process.ts';
 import type { Stores } from './replicated-site.ts';
-import { type Failure, HOST_DEATH, NATS_ISOLATION, checkTakeover, linkCut } from './takeover.ts';
+import {
+  type Failure,
+  HOST_DEATH,
+  NATS_CRASH,
+  NATS_ISOLATION,
+  SHUTDOWN,
+  checkTakeover,
+  crash,
+  linkCut,
+} from './takeover.ts';
 
 jest.setTimeout(900_000);
 beforeAll(buildServices);
 
+const ENDS = [SHUTDOWN, ...SERVICES.map(crash), HOST_DEATH];
 const DEPLOYMENTS: readonly [name: string, Stores, Failure[]][] = [
-  ['Postgres', { log: 'postgres' }, [...SERVICES.map((service) => linkCut(service, 'Postgres')), HOST_DEATH]],
+  ['Postgres', { log: 'postgres' }, [...SERVICES.map((service) => linkCut(service, 'Postgres')), ...ENDS]],
   [
     'DynamoDB and NATS',
     { log: 'dynamodb' },
@@ -18,7 +28,8 @@ const DEPLOYMENTS: readonly [name: string, Stores, Failure[]][] = [
       // On these stores a fold-worker does not connect to NATS.
       linkCut('relay', 'NATS'),
       linkCut('ingest', 'NATS'),
-      HOST_DEATH,
+      ...ENDS,
+      NATS_CRASH,
       NATS_ISOLATION,
     ],
   ],

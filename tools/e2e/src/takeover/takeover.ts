@@ -1,7 +1,7 @@
 // Two replicas of each service run with the default leases, and reach each store through a proxy of their own. Each
-// case silences one link, kills a host behind silent links, or isolates one NATS server of three. While that lasts, new
-// events of a plain and a split table must reach the log, their total and their webhook within two minutes. Then the
-// links heal and deliver what they have held back, and every event is checked.
+// case ends replicas, silences links, or takes one NATS server of three away. While that lasts, new events of a plain
+// and a split table must reach the log, their total and their webhook within two minutes. The case prints these pauses.
+// Then the links heal and deliver what they have held back, and every event is checked.
 //
 // A proxy answers TCP keepalives, so these cases cannot show that Postgres ends a dead host's sessions. A test of the
 // driver checks the settings for that.
@@ -9,6 +9,7 @@ import { strict as assert } from 'node:assert';
 import { until } from '@tidemark/kernel/testing';
 import { untilReady } from '../testing/deployment.ts';
 import { eventually } from '../testing/eventually.ts';
+import { SERVICES } from '../testing/fixture.ts';
 import type { ServiceName } from '../testing/launcher.ts';
 import { type Host, type Link, ReplicatedSite, type StoreName, type Stores } from './replicated-site.ts';
 import { type Batch, STAGES, Traffic } from './traffic.ts';
@@ -16,8 +17,9 @@ import { type Batch, STAGES, Traffic } from './traffic.ts';
 export interface Failure {
   readonly title: string;
   /** The links that go silent. */
-  links(host: Host, site: ReplicatedSite): readonly Link[];
-  readonly killsHost?: boolean;
+  links?(host: Host, site: ReplicatedSite): readonly Link[];
+  /** The replicas that end, with SIGTERM or SIGKILL. */
+  readonly ends?: { readonly services: readonly ServiceName[]; readonly by: 'stop' | 'destroy' };
   readonly isOnFirstNats?: boolean;
 }
 
@@ -29,15 +31,33 @@ export function linkCut(service: ServiceName, store: StoreName): Failure {
   return { title: `one ${service} loses ${store}`, links: (host) => host[service].links[store] };
 }
 
+export function crash(service: ServiceName): Failure {
+  return { title: `one ${service} crashes`, ends: { services: [service], by: 'destroy' } };
+}
+
+export const SHUTDOWN: Failure = {
+  title: 'one replica of each service shuts down',
+  ends: { services: SERVICES, by: 'stop' },
+};
+
 export const HOST_DEATH: Failure = {
   title: 'a host dies without closing its connections',
   links: (host) => Object.values(host).flatMap(({ links }) => Object.values(links).flat()),
-  killsHost: true,
+  ends: { services: SERVICES, by: 'destroy' },
 };
 
 export const NATS_ISOLATION: Failure = {
   title: 'the NATS server of all services loses its peers',
   links: (_host, { cluster }) => cluster?.routesOf(cluster.members[0]!) ?? [],
+  isOnFirstNats: true,
+};
+
+export const NATS_CRASH: Failure = {
+  title: 'the NATS server of all services crashes',
+  links(_host, { cluster }) {
+    const { server } = cluster!.members[0]!;
+    return [{ cut: () => server.crash(), heal: () => server.restart() }];
+  },
   isOnFirstNats: true,
 };
 
@@ -56,20 +76,22 @@ export async function checkTakeover(stores: Stores, failure: Failure): Promise<v
   traffic.use(await site.addHost(failure.isOnFirstNats));
   await passRound(traffic, site);
 
-  const links = failure.links(failing, site);
-  assert.notEqual(links.length, 0, 'this deployment has no such link');
-  for (const link of links) link.cut();
+  const { ends } = failure;
+  const ended = ends?.services.map((service) => failing[service]) ?? [];
+  const links = failure.links?.(failing, site) ?? [];
+  assert.notEqual(links.length + ended.length, 0, 'this deployment has no such link');
+  await Promise.all(links.map((link) => link.cut()));
   const cutAtMs = performance.now();
-  if (failure.killsHost) await Promise.all(Object.values(failing).map((replica) => replica.process.destroy()));
+  if (ends !== undefined) await Promise.all(ended.map((replica) => replica.process[ends.by]()));
   await passRound(traffic, site, cutAtMs);
   // These are sent after the takeover, and would wait if the failing replica took its work back.
   const batches = await passRound(traffic, site, cutAtMs);
   const setup = [stores.log, ...Object.entries(stores.settings ?? {}).map((pair) => pair.join('='))].join(' with ');
   process.stderr.write(`pause on ${setup} when ${failure.title}: ${describePauses(batches, cutAtMs)}\n`);
 
-  for (const link of links) link.heal();
-  const hosts = site.hosts.slice(failure.killsHost ? 1 : 0);
-  await Promise.all(hosts.flatMap((host) => Object.values(host).map(untilReady)));
+  await Promise.all(links.map((link) => link.heal()));
+  const running = site.hosts.flatMap((host) => Object.values(host)).filter((replica) => !ended.includes(replica));
+  await Promise.all(running.map(untilReady));
   await passRound(traffic, site);
   await stopAndVerify(traffic, site);
 }
