@@ -16,7 +16,7 @@ import { type Batch, STAGES, Traffic } from './traffic.ts';
 
 export interface Failure {
   readonly title: string;
-  /** The links that go silent. */
+  /** The links that are cut, and healed at the end. */
   links?(host: Host, site: ReplicatedSite): readonly Link[];
   /** The replicas that end, with SIGTERM or SIGKILL. */
   readonly ends?: { readonly services: readonly ServiceName[]; readonly by: 'stop' | 'destroy' };
@@ -79,7 +79,7 @@ export async function checkTakeover(stores: Stores, failure: Failure): Promise<v
   const { ends } = failure;
   const ended = ends?.services.map((service) => failing[service]) ?? [];
   const links = failure.links?.(failing, site) ?? [];
-  assert.notEqual(links.length + ended.length, 0, 'this deployment has no such link');
+  if (failure.links !== undefined) assert.notEqual(links.length, 0, 'this deployment has no such link');
   await Promise.all(links.map((link) => link.cut()));
   const cutAtMs = performance.now();
   if (ends !== undefined) await Promise.all(ended.map((replica) => replica.process[ends.by]()));
