@@ -1,6 +1,7 @@
 import { Fault, type Logger, LruMap, asFault, highest } from '@tidemark/kernel';
 import type { FoldTables } from '@tidemark/tables';
 import type { StoredMark } from '@tidemark/views';
+import { parsePartitionName } from '@tidemark/wire';
 import { EmitStarts, type Starts, continues, hasNoStates, statesThrough } from './emit-starts.ts';
 import { ANY_KEY } from '../projections/failures.ts';
 import { EmittedTables, type EmittedTablesOptions, emittedStreamOf } from './emitted-tables.ts';
@@ -104,6 +105,10 @@ export class Emitter {
     if (told !== null && revisions.shown < told && told <= revisions.build) return true;
     const outcome =
       this.#findClash(stream, kind) ?? (await this.#tables.append(stream, shown, kind, records).catch(asFault));
+    if (!(outcome instanceof Fault) && parsePartitionName(stream) !== null) {
+      const { trace } = new EmitStarts(this.#options.views, stream, kind);
+      await trace.add(shown.epoch, { newestOfVoid: highest(0n, ...outcome.seqs) });
+    }
     return this.#holdVoidsAtFault(stream, shown, kind, outcome);
   }
 

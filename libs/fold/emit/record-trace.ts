@@ -8,10 +8,12 @@ import { highest } from '@tidemark/kernel';
 import type { RegisterChange, Views } from '@tidemark/views';
 import type { DropVanished } from './vanished-keys.ts';
 
-/** `newest`, `timeline` and `erasure` are seqs of the emitted table. */
+/** `newest`, `newestOfVoid`, `timeline` and `erasure` are seqs of the emitted table. */
 export interface TraceEnds {
-  /** The newest record. */
+  /** The newest record of an event. */
   readonly newest?: bigint;
+  /** In a partition, the newest record of a void. The lists lack these records. */
+  readonly newestOfVoid?: bigint;
   /** The base of the last timeline whose loss was dealt with. */
   readonly timeline?: bigint;
   /** The end of the table's last erasure before the newest record. */
@@ -35,15 +37,17 @@ export interface TracedRecord {
 export type YieldNow = () => Promise<void>;
 
 const FIELD = 'records';
-const ENDS = ['newest', 'timeline', 'erasure', 'sourceErasures', 'judged'] as const;
+const ENDS = ['newest', 'newestOfVoid', 'timeline', 'erasure', 'sourceErasures', 'judged'] as const;
 /** With the longest keys, so many still fit into an item of DynamoDB. */
 const ROW_RECORDS_MAX = 200;
 const PAGE_ROWS = 1000;
 const PAGE_BYTES = 1024 * 1024;
 
 /** `erasure` is the end of the emitted table's last erasure. */
-export const isNewestErased = ({ newest }: TraceEnds, erasure: bigint): boolean =>
-  newest !== undefined && newest <= erasure;
+export function isNewestErased({ newest = 0n, newestOfVoid = 0n }: TraceEnds, erasure: bigint): boolean {
+  const last = highest(newest, newestOfVoid);
+  return last > 0n && last <= erasure;
+}
 
 /** Whether an erasure of the source has taken the records. Read `erasure` before `sourceErasures`. */
 export const hasErasedRecords = (ends: TraceEnds, erasure: bigint, sourceErasures: bigint): boolean =>

@@ -79,10 +79,13 @@ export async function repairLosses(
     for await (const page of starts.trace.readRecords(loss.after, loss.ends)) {
       // A lost event is judged when it is resent.
       const records = page.filter(({ cause }) => !jumps.some(([from, to]) => from <= cause && cause <= to));
-      const isWidened = loss.judgeFrom !== undefined && records.length > 0;
-      await starts.noteLost(shown.epoch, isWidened ? [{ key: ANY_KEY, cause: loss.judgeFrom }] : records);
+      await starts.noteLost(shown.epoch, records);
       firstCause = records.reduce((low, { cause }) => lowest(low, cause), firstCause);
       await options.yieldNow?.();
+    }
+    if (loss.judgeFrom !== undefined) {
+      await starts.noteLost(shown.epoch, [{ key: ANY_KEY, cause: loss.judgeFrom }]);
+      firstCause = lowest(firstCause, loss.judgeFrom);
     }
     await starts.trace.add(shown.epoch, { judged: statesThrough(shown) });
     settled.set(starts.trace, loss.settled);

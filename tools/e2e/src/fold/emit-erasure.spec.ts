@@ -459,6 +459,28 @@ describe('PRJ-5: senders keep running while a split table is erased', () => {
     expect(rig.told()).toBe('c5 c56');
   });
 
+  test.each([
+    ['the table, the event that stays gets its record', STREAM, 'c5'],
+    ['the records alone, it stays away', EMITTED, ''],
+  ])('if the only record is that of a void, and an operator erases %s', async (_, erased, told) => {
+    const { rig, timelines } = await startKeyed();
+    const module = emitting('', {
+      emit: ({ data }) => (['0', '05'].includes(data.after!) ? null : { told: data.key + data.after }),
+    });
+    await rig.stopAll();
+    const { worker } = rig.start('b', module, 'b', { timelines });
+    await send(rig, 'a1');
+    const heads = await readHeads(rig);
+    await send(rig, 'c0 c5');
+    rig.setFile(STREAM, { revision: 2, void: [voidOf('0')] });
+    await rig.run();
+    expect(rig.told()).toBe('a1 c5');
+    await (erased === STREAM ? erase(rig.opStore, heads) : rig.opStore.erase(EMITTED));
+    worker.sweepNow();
+    await rig.run();
+    expect(rig.told()).toBe(told);
+  });
+
   // The partition of `a` is erased first.
   test.each([
     ['repeats it', STREAM, 'a7 b8'],
